@@ -17,9 +17,9 @@ import { WholeCalls } from './call/whole-calls.ts'
 import type { CallSettings } from './call-options.ts'
 import { decodeShared } from './codecs/codec.ts'
 import { type ClientStatus, Events } from './events.ts'
+import { Availability } from './fleet/availability.ts'
 import { type EndpointOptions, Fleet, type NodeStats, type Routing } from './fleet/fleet.ts'
 import type { FleetIdentity } from './fleet/identity.ts'
-import { Outage } from './fleet/outage.ts'
 import type { Routes } from './fleet/router.ts'
 import { RoutingChoice } from './fleet/routing-choice.ts'
 import { TopologyRefresher } from './fleet/topology-refresher.ts'
@@ -99,7 +99,7 @@ export class Engine implements CallDependencies {
   readonly events: Events
   readonly fleet: Fleet
   readonly routing: RoutingChoice
-  readonly outage: Outage
+  readonly availability: Availability
   readonly reads = new Reads()
   readonly admission: Admission
   readonly deadlines: Deadlines
@@ -132,7 +132,7 @@ export class Engine implements CallDependencies {
   readonly #clientId: number
   readonly #openConnection: EngineHost['openConnection']
   readonly #credentials: Credentials
-  #status: ClientStatus = 'idle'
+  #status: Exclude<ClientStatus, 'away'> = 'idle'
   #failedOpen = 0
   #closing: Promise<void> | undefined
 
@@ -154,7 +154,7 @@ export class Engine implements CallDependencies {
       hasCallBetween: (first, second) => this.recovery.hasCallBetween(first, second),
       send: (command) => this.#deleteLate(command),
       onChange: (change) => this.events.emit('lateDelete', change),
-      isPaused: () => this.outage.isKnown,
+      isPaused: () => this.availability.isOutage,
       invalidate: (cache, tags) => this.near.clearing(cache, invalidateLate(this, cache, tags), tags),
       onInvalidation: (change) => this.events.emit('lateInvalidation', change),
       onLoss: (error) => this.events.report(error),
@@ -165,12 +165,14 @@ export class Engine implements CallDependencies {
     const hashOf = (key: string) => hash32(key, this.fleet.routes?.ring.seed ?? 0)
     this.near = new NearCaches(runtime, hashOf, decodeShared)
     const { seeds, addressMap, connectTimeoutMs, checkIntervalMs, inFlightMax, inFlightBytesMax, awakeUs } = settings
+    const availability = new Availability({ runtime, probe: () => this.refresh(), onAway: (is) => this.#onAway(is) })
+    this.availability = availability
     this.fleet = new Fleet({
       runtime,
       seeds,
       addressMap,
       open: (url, options) => this.#open(url, options),
-      onAway: (isAway) => this.#onAway(isAway),
+      availability,
       onIdentity: (identity, before) => this.#onIdentity(identity, before),
       onNewPath: () => this.recovery.queueBehindCallsInFlight(),
     })
@@ -179,6 +181,7 @@ export class Engine implements CallDependencies {
       fleet: this.fleet,
       deadlines: this.deadlines,
       seeds,
+      availability,
       isSeedsOnly: settings.routing === 'forwarded',
       timeoutMs: connectTimeoutMs,
       checkIntervalMs,
@@ -188,7 +191,6 @@ export class Engine implements CallDependencies {
       onUnanswered: () => this.#onUnanswered(),
       onError: (error) => this.events.report(error),
     })
-    this.outage = new Outage({ runtime, fleet: this.fleet, refresher: this.#refresher })
     this.routing = new RoutingChoice({
       runtime,
       routing: settings.routing,
@@ -205,7 +207,7 @@ export class Engine implements CallDependencies {
       runtime,
       fleet,
       refresher: this.#refresher,
-      outage: this.outage,
+      availability,
       routing,
       budget,
       counters,
@@ -213,7 +215,7 @@ export class Engine implements CallDependencies {
       order,
     })
     const route = (call: Call) => void this.recovery.route(call)
-    const doubtAddresses = () => routing.doubt()
+    const checkAddresses = () => routing.checkAddresses()
     this.hedging = new Hedging({
       runtime,
       afterMs: settings.hedgeAfterMs,
@@ -221,7 +223,7 @@ export class Engine implements CallDependencies {
       counters,
       lateDeletes,
       route,
-      doubtAddresses,
+      checkAddresses,
     })
     const awakeMs = availableParallelism() > 1 ? awakeUs / 1_000 : 0
     this.busyWait = new BusyWait({ awakeMs, inFlight: this.admission, runtime })
@@ -230,7 +232,7 @@ export class Engine implements CallDependencies {
       settings,
       fleet,
       refresher: this.#refresher,
-      outage: this.outage,
+      availability,
       credentialsFor: (url) => this.#credentialsFor(url, () => fleet.endpoint(url).connection),
       deadlines: this.deadlines,
       events: this.events,
@@ -241,7 +243,7 @@ export class Engine implements CallDependencies {
   }
 
   get status(): ClientStatus {
-    return this.#status
+    return this.#status === 'ready' && this.availability.isAway ? 'away' : this.#status
   }
 
   get isDestroyed(): boolean {
@@ -266,7 +268,7 @@ export class Engine implements CallDependencies {
     await this.#refresher.refresh()
     if (this.fleet.routes) return
     if (this.#isClosingOrClosed()) throw new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })
-    if (!this.settings.failOpen) throw this.#refresher.lastError
+    if (!this.settings.failOpen) throw this.availability.fetchError
   }
 
   /** Fetches the topology again. The promise resolves even if the fetch fails. */
@@ -325,7 +327,7 @@ export class Engine implements CallDependencies {
             reject(reason)
           }
         }
-        const nextIteration = this.outage.yieldIfDue()
+        const nextIteration = this.availability.yieldIfDue()
         if (nextIteration === undefined) settle()
         else void nextIteration.then(settle)
       })
@@ -388,7 +390,7 @@ export class Engine implements CallDependencies {
   stats(): ClientStats {
     const { counters, admission, budget } = this
     return {
-      status: this.#status,
+      status: this.status,
       ring: this.fleet.routes?.ring.checksum,
       routing: this.fleet.gateway === undefined && this.settings.routing !== 'forwarded' ? 'direct' : 'forwarded',
       ...counters,
@@ -444,7 +446,8 @@ export class Engine implements CallDependencies {
     const endMs = this.runtime.now() + timeoutMs
     // A paused scan has no deadline that would keep the process alive until `close` has resolved.
     const keepAlive = this.runtime.setTimeout(() => {}, timeoutMs + 1_000)
-    if (this.lateDeletes.size > 0 && !this.outage.isKnown) void this.wholeCalls.run(() => this.lateDeletes.sendAll())
+    if (this.lateDeletes.size > 0 && !this.availability.isOutage)
+      void this.wholeCalls.run(() => this.lateDeletes.sendAll())
     // Whole calls come first, because they can start commands and messages.
     for (const inFlight of [this.wholeCalls, this.admission, this.pubsub.publisher.admission]) {
       while (inFlight.calls > 0 && this.runtime.now() < endMs && !this.isDestroyed)
@@ -476,6 +479,7 @@ export class Engine implements CallDependencies {
   }
 
   #onForeignSeed(url: string): void {
+    if (this.isDestroyed) return
     const error = new RingholdError('RINGHOLD_OTHER_FLEET', {
       detail: `the configured address ${url} leads to another fleet, but this client stays with its own, which still answers`,
       advice:
@@ -512,14 +516,14 @@ export class Engine implements CallDependencies {
     this.events.emit('error', change)
   }
 
-  #setStatus(status: ClientStatus): void {
-    const before = this.#status
+  #setStatus(status: Exclude<ClientStatus, 'away'>): void {
+    const before = this.status
     this.#status = status
     this.events.emit('status', { status, before })
   }
 
   #onAway(isAway: boolean): void {
-    if (this.#status === (isAway ? 'ready' : 'away')) this.#setStatus(isAway ? 'away' : 'ready')
+    if (this.#status === 'ready') this.events.emit('status', { status: this.status, before: isAway ? 'ready' : 'away' })
     // The status can change in the middle of a call's recovery, which must finish before that call is ended.
     if (isAway) this.runtime.setImmediate(() => this.#endCallsInOutage())
     else this.lateDeletes.resume()
@@ -527,11 +531,11 @@ export class Engine implements CallDependencies {
 
   #onUnanswered(): void {
     this.#endCallsInOutage()
-    void this.pubsub.isFleetAnswering().then((is) => is && this.fleet.availability.answered(this.runtime.now()))
+    void this.pubsub.isFleetAnswering().then((is) => is && this.availability.answered())
   }
 
   #endCallsInOutage(): void {
-    const { error } = this.outage
+    const error = this.availability.outageError
     if (error === undefined) return
     this.recovery.endCallsInOutage(error)
     this.pubsub.endCallsInOutage(error)

@@ -824,8 +824,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'a call waits for the probe in a known outage',
     caughtBy: { file: 'sim/sdk/outages.test', sign: /not ok .* ms in an outage/ },
-    file: '#sdk/fleet/outage.js',
-    find: 'this.isKnown && refresher.isDown',
+    file: '#sdk/fleet/availability.js',
+    find: 'this.#fetchError !== undefined && this.#options.runtime.now() < this.#overdueAtMs',
     replace: 'false',
   },
   {

@@ -27,7 +27,7 @@ export function sendToAnyNode(engine: Engine, request: AnyNodeRequest): Promise<
 
 /** Sends the request to one node after another, until a node answers it or the call is aborted. */
 async function tryNodes(engine: Engine, request: AnyNodeRequest, signal: AbortSignal): Promise<unknown> {
-  const { fleet, lateDeletes, outage, runtime } = engine
+  const { fleet, lateDeletes, availability, runtime } = engine
   const { failOpen, timeoutMs } = request.settings
   const inTime = <T>(wait: Promise<T> | undefined) => wait && untilAborted(wait, signal).catch(() => undefined)
   let failure: RingholdError | undefined
@@ -40,21 +40,21 @@ async function tryNodes(engine: Engine, request: AnyNodeRequest, signal: AbortSi
     const isUnblocked = !mustWait || (await inTime(lateDeletes.sendBeforeScan(request.cache)))
     let hasMetOtherFleet = false
     for (const node of isUnblocked ? candidatesOf(engine) : []) {
-      if (signal.aborted || hasMoved() || outage.isKnown) break
+      if (signal.aborted || hasMoved() || availability.isOutage) break
       const sentMs = runtime.now()
       const answer = await sendToNode(engine, node, request, signal)
       if (answer.type !== 'answered' && answer.type !== 'refused') silentMs = (silentMs ?? 0) + runtime.now() - sentMs
       if (answer.type === 'aborted') continue
-      if (answer.type === 'refused') engine.routing.doubt()
+      if (answer.type === 'refused') engine.routing.checkAddresses()
       if (answer.type === 'answered' && answer.reply.status < 300) {
-        fleet.availability.served()
+        availability.served()
         return answer.reply.status === 204 ? undefined : jsonOf(answer.reply.body)
       }
       failure = answer.type === 'answered' ? translateError(replyErrorOf(answer.reply)) : answer.error
       if (!failure.retryable) throw failure
       hasMetOtherFleet ||= isOtherFleet(failure)
     }
-    const away = outage.isKnown ? await inTime(outage.confirmed()) : undefined
+    const away = availability.isOutage ? await inTime(availability.confirmOutage()) : undefined
     if (away !== undefined) throw silentMs === undefined ? away : withUnknownOutcome(away)
     await inTime(engine.routing.firstChoice)
     if (signal.aborted || hasMoved()) continue
@@ -72,7 +72,7 @@ async function tryNodes(engine: Engine, request: AnyNodeRequest, signal: AbortSi
   const before = failure ? `; previous error: ${failure.facts.detail ?? failure.code}` : ''
   const detail = `no response from any node within ${timeoutMs} ms${before}`
   const cause = failure ?? new RingholdError('RINGHOLD_NO_NODES')
-  throw outage.explain(new RingholdError('RINGHOLD_TIMEOUT', { detail, cause }))
+  throw availability.explain(new RingholdError('RINGHOLD_TIMEOUT', { detail, cause }))
 }
 
 /**
@@ -107,9 +107,9 @@ async function sendToNode(
   const attempt = new AbortController()
   const hangUp = () => attempt.abort()
   const ringPoll = engine.runtime.setInterval(async () => {
-    if (!peer.hasAnswered && !peer.isGateway) routing.doubt()
+    if (!peer.hasAnswered && !peer.isGateway) routing.checkAddresses()
     await engine.refresh()
-    if (isGone() || (settings.failOpen && engine.outage.isKnown)) hangUp()
+    if (isGone() || (settings.failOpen && engine.availability.isOutage)) hangUp()
   }, ringPollMs)
   onAbort(signal, hangUp)
   try {

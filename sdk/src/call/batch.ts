@@ -49,7 +49,7 @@ export interface BatchOptions<C extends Command, R> extends ManyOptions {
  * client is closed.
  */
 export async function executeMany<C extends Command, R>(
-  dependencies: CallDependencies & Pick<Engine, 'outage'>,
+  dependencies: CallDependencies,
   commands: readonly C[],
   options: BatchOptions<C, R>,
 ): Promise<BatchResult<R>> {
@@ -61,7 +61,7 @@ export async function executeMany<C extends Command, R>(
   if (failure !== undefined) {
     const failsOpen = options.settings.failOpen && [...failures.values()].every(({ retryable }) => retryable)
     traceFailure(sent[0] as C, failure, failsOpen)
-    await dependencies.outage.yieldIfDue()
+    await dependencies.availability.yieldIfDue()
   }
   if (sent.length === commands.length) return { values, failures }
   const valueOfKey = new Map(sent.map(({ key }, index) => [key, values[index]]))

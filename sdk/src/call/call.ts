@@ -12,6 +12,7 @@
  * ignored instead of thrown, because it runs in a socket's or a timer's callback. The deadline still ends the call.
  */
 import type { CallSettings } from '../call-options.ts'
+import type { Availability } from '../fleet/availability.ts'
 import type { Endpoint, Fleet } from '../fleet/fleet.ts'
 import { noAttempts, type RetryHistory, type Routes } from '../fleet/router.ts'
 import type { NearCaches } from '../near-cache/near-caches.ts'
@@ -59,6 +60,7 @@ export interface Counters {
 export interface CallDependencies {
   readonly runtime: Runtime
   readonly fleet: Fleet
+  readonly availability: Availability
   readonly admission: Admission
   readonly deadlines: Deadlines
   readonly busyWait: BusyWait
@@ -307,10 +309,10 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     // If this read has overtaken an earlier write to its key that is waiting for a retry, it may have returned the old
     // value. Discard the result; `withdraw()` repeats the read after that write.
     if (this.queue !== undefined && this.command.type === 'get' && !this.isCancelled && this.withdraw()) return
-    const { runtime, fleet, admission, budget, busyWait } = this.#dependencies
+    const { runtime, availability, admission, budget, busyWait } = this.#dependencies
     const { breaker } = this.endpoint as Endpoint
     if (breaker.failures > 0) breaker.succeeded()
-    if (fleet.availability.isInDoubt) fleet.availability.served()
+    availability.served()
     if (budget.tokens < tokensMax) budget.succeeded()
     if (admission.calls === 1) busyWait.ended(runtime.now() - this.sentMs)
     if (this.mayHaveRun && !this.#isRepeated && this.#wasUndone(outcome)) {

@@ -25,7 +25,7 @@ export interface HedgingOptions {
   /** Sends a call without hedging, which normally means to its key's coordinator. */
   readonly route: (call: Call) => void
   /** Reports that a member is slow to answer for the first time, so its address may not work. */
-  readonly doubtAddresses: () => void
+  readonly checkAddresses: () => void
 }
 
 export class Hedging {
@@ -70,7 +70,7 @@ export class Hedging {
     const nowMs = this.#options.runtime.now()
     const isSilent = this.#isSilent(coordinator, nowMs)
     coordinator.connection.ping()
-    if (!coordinator.hasAnswered && !coordinator.isGateway) this.#options.doubtAddresses()
+    if (!coordinator.hasAnswered && !coordinator.isGateway) this.#options.checkAddresses()
     if (command.type !== 'get') {
       if (isSilent) this.#replicaOf(call, nowMs)?.connection.reportSilent(coordinator.name ?? '')
       return

@@ -3,7 +3,7 @@
  * when their signal is aborted, or when the client is destroyed.
  */
 import type { CallSettings } from '../call-options.ts'
-import type { Outage } from '../fleet/outage.ts'
+import type { Availability } from '../fleet/availability.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
@@ -12,7 +12,7 @@ import type { Runtime } from '../time/timers.ts'
 interface PlainCaller {
   readonly runtime: Runtime
   readonly deadlines: Deadlines
-  readonly outage: Outage
+  readonly availability: Availability
   readonly isDestroyed: boolean
   whenConnected(): Promise<void>
 }
@@ -55,10 +55,10 @@ export class PlainCalls {
   }
 
   async #whenReachable(): Promise<void> {
-    const { outage, isDestroyed } = this.#client
-    const error = outage.isKnown && !isDestroyed ? await outage.confirmed() : undefined
+    const { availability, isDestroyed } = this.#client
+    const error = availability.isOutage && !isDestroyed ? await availability.confirmOutage() : undefined
     if (error === undefined) return this.#client.whenConnected()
-    await outage.yieldIfDue()
+    await availability.yieldIfDue()
     throw error
   }
 

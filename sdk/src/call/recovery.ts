@@ -13,8 +13,8 @@
  * unless the node has also left the earlier attempts on the key unanswered.
  */
 
+import type { Availability } from '../fleet/availability.ts'
 import type { Endpoint, Fleet } from '../fleet/fleet.ts'
-import type { Outage } from '../fleet/outage.ts'
 import {
   backoffOf,
   candidatesMax,
@@ -65,7 +65,7 @@ export interface RecoveryOptions {
   readonly fleet: Fleet
   readonly refresher: TopologyRefresher
   readonly routing: RoutingChoice
-  readonly outage: Outage
+  readonly availability: Availability
   readonly budget: RetryBudget
   readonly counters: Counters
   readonly lateDeletes: LateDeletes
@@ -174,8 +174,8 @@ export class Recovery {
    * failed or the call must wait for an earlier write to the key.
    */
   async route(call: Call): Promise<void> {
-    const { fleet, lateDeletes, outage } = this.#options
-    const { error } = outage
+    const { fleet, lateDeletes, availability } = this.#options
+    const error = availability.outageError
     if (error !== undefined) return call.end(error)
     // While the key's coordinator is unknown or failing, one call may go to the coordinator and the next to a replica, so
     // calls on the key must queue to stay in order.
@@ -315,7 +315,7 @@ export class Recovery {
     const untried = fleet.entrances().filter(({ url }) => !call.attempts.failedNodes.includes(url))
     const endpoint =
       untried.find(({ breaker }) => breaker.allows(this.#runtime.now())) ??
-      (fleet.availability.isAway ? undefined : untried[0])
+      (this.#options.availability.isAway ? undefined : untried[0])
     if (endpoint === undefined) return undefined
     return { endpoint, isDirect: false }
   }
@@ -333,7 +333,7 @@ export class Recovery {
 
   /** Sends a call to the node that the router chooses, waiting until one is available. */
   async #sendWhenPossible(call: Call): Promise<void> {
-    const { fleet, lateDeletes, outage } = this.#options
+    const { fleet, lateDeletes, availability } = this.#options
     let hasHadLastChance = false
     while (!call.isCancelled) {
       const { routes } = fleet
@@ -342,8 +342,8 @@ export class Recovery {
         return
       }
       this.#track(call)
-      if (outage.isKnown) {
-        const error = await outage.confirmed()
+      if (availability.isOutage) {
+        const error = await availability.confirmOutage()
         if (call.isCancelled) return
         if (error !== undefined) return call.end(call.mayHaveRun ? withUnknownOutcome(error) : error)
       }
@@ -367,8 +367,7 @@ export class Recovery {
         call.attempts = { ...call.attempts, failedNodes: [] }
         continue
       }
-      const { availability } = fleet
-      availability.failed(this.#runtime.now())
+      availability.failed()
       // Fail immediately if the call is fail-open, the fleet is unavailable, or no node has a usable address (waiting
       // would not fix that). A gateway gets as many attempts as a call has nodes to try with direct routing.
       const hasRoute = fleet.gateway !== undefined || fleet.urls.size > 0
@@ -403,7 +402,7 @@ export class Recovery {
       this.#noteSilence(endpoint, call.sentMs)
       endpoint.connection.distrust(call.sentMs)
       this.#options.refresher.noteSilence()
-      if (!isSent) this.#options.routing.doubt()
+      if (!isSent) this.#options.routing.checkAddresses()
     }
     counters.timeouts++
     if (isSent && !isExcused) budget.timedOut()
@@ -426,7 +425,7 @@ export class Recovery {
       executed: isSent ? 'unknown' : 'no',
       cause,
     })
-    return this.#options.outage.explain(timeout)
+    return this.#options.availability.explain(timeout)
   }
 
   /** Updates the node's circuit breaker and the fleet's availability after a failed attempt. */
@@ -437,10 +436,10 @@ export class Recovery {
     if (failure.type === 'reply') {
       breaker.succeeded()
       if (isRateLimit(failure.error)) this.#rateLimit = { error: failure.error, atMs: this.#runtime.now() }
-      const { availability } = this.#options.fleet
+      const { availability } = this.#options
       if (failure.error.code === 'RINGHOLD_NOT_READY') {
         endpoint.lastError = failure.error
-        availability.refused(this.#runtime.now())
+        availability.refused()
         this.#options.fleet.leaveUnready(endpoint)
       } else availability.served()
       if (failure.ring !== undefined && failure.ring !== routes?.ring.checksum) {
@@ -451,13 +450,14 @@ export class Recovery {
     endpoint.lastError = failure.error
     this.#noteSilence(endpoint, sentMs)
     // One lost connection to an address that has worked says nothing about the addresses.
-    if (failure.type === 'refused' || !endpoint.hasAnswered || breaker.failures > 1) this.#options.routing.doubt()
+    if (failure.type === 'refused' || !endpoint.hasAnswered || breaker.failures > 1)
+      this.#options.routing.checkAddresses()
   }
 
   #noteSilence(endpoint: Endpoint, sentMs: number): void {
     endpoint.failures++
     endpoint.breaker.failed(sentMs, this.#runtime.now())
-    this.#options.fleet.availability.failed(this.#runtime.now())
+    this.#options.availability.failed()
   }
 
   async #perform(decision: Exclude<Decision, { type: 'give-up' }>, call: Call, url?: string): Promise<void> {
@@ -491,11 +491,11 @@ export class Recovery {
 
   /** Waits for the first topology. If it cannot be fetched, rejects the call and returns false. */
   async #isConnected(call: Call): Promise<boolean> {
-    const { fleet, refresher } = this.#options
+    const { fleet, refresher, availability } = this.#options
     void refresher.refresh()
-    if (!refresher.isDown) await refresher.refreshed.wait()
+    if (!availability.hasFreshError) await refresher.refreshed.wait()
     if (fleet.routes !== undefined) return true
-    if (!call.isCancelled) call.end(refresher.lastError)
+    if (!call.isCancelled) call.end(availability.fetchError)
     return false
   }
 

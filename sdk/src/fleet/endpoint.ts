@@ -1,7 +1,7 @@
 /** An address that a client sends calls to, with its connection and what the client has learned about it. */
 import type { RingholdError } from '../protocol/index.ts'
 import type { Connection } from '../transport/connection.ts'
-import { Breaker } from './health.ts'
+import { Breaker } from './breaker.ts'
 
 /**
  * How often the expected node must answer at an address that has led to another member before the address is trusted

@@ -6,8 +6,9 @@
  * A client with forwarded routing knows its fleet only through its seeds. It therefore also follows them while the old
  * fleet is still running, and needs more evidence, because it cannot ask the members.
  */
-import { isOnRing, type Topology } from '../protocol/index.ts'
+import { isOnRing, isOtherFleet, type Topology } from '../protocol/index.ts'
 import type { Runtime } from '../time/timers.ts'
+import type { TopologyAnswer } from '../transport/connection.ts'
 import type { Fleet } from './fleet.ts'
 import { type FleetIdentity, identityOf, isSameFleet, resemblance, sharesMember } from './identity.ts'
 
@@ -30,8 +31,8 @@ export interface Candidate {
   readonly topology: Topology
 }
 
-/** Requests a topology without adopting it. Resolves to undefined if that fails. */
-export type Probe = (url: string, fleetId?: string) => Promise<Topology | undefined>
+/** Requests a topology on a new connection, without adopting it. */
+type TopologyRequest = (url: string, fleetId: string | undefined) => Promise<TopologyAnswer>
 
 interface FormerFleet {
   readonly identity: FleetIdentity
@@ -45,22 +46,59 @@ export interface FleetSearchOptions {
   readonly seeds: readonly string[]
   /** Whether the client must contact nothing but its seeds. */
   readonly isSeedsOnly: boolean
+  readonly checkIntervalMs: number
+  /** Called when a seed leads to another fleet, and the client stays with its own. */
+  onForeignSeed(url: string): void
 }
 
 export class FleetSearch {
   readonly #runtime: Runtime
   readonly #fleet: Fleet
   readonly #seeds: readonly string[]
-  readonly #probe: Probe
-  readonly #isSeedsOnly: boolean
+  readonly #options: FleetSearchOptions
+  readonly #request: TopologyRequest
   #former: FormerFleet[] = []
+  #nextSearchMs = 0
+  #nextSeedCheckMs: number
+  #seedChecks = 0
 
-  constructor({ runtime, fleet, seeds, isSeedsOnly }: FleetSearchOptions, probe: Probe) {
-    this.#isSeedsOnly = isSeedsOnly
-    this.#runtime = runtime
-    this.#fleet = fleet
-    this.#seeds = seeds
-    this.#probe = probe
+  constructor(options: FleetSearchOptions, request: TopologyRequest) {
+    this.#options = options
+    this.#runtime = options.runtime
+    this.#fleet = options.fleet
+    this.#seeds = options.seeds
+    this.#request = request
+    this.#nextSeedCheckMs = options.runtime.now() + options.checkIntervalMs / 2
+  }
+
+  /** Returns the topology at an address, or undefined if the request fails. */
+  async probe(url: string, fleetId?: string): Promise<Topology | undefined> {
+    const answer = await this.#request(url, fleetId)
+    return answer.type === 'topology' ? answer.reply?.topology : undefined
+  }
+
+  /** Checks where the next seed leads, at most once per periodic poll. Returns the fleet to move to, if any. */
+  async checkSeedIfDue(): Promise<Candidate | undefined> {
+    const { fleet, seeds, checkIntervalMs, onForeignSeed } = this.#options
+    const { identity } = fleet
+    if (identity?.id === undefined || this.#runtime.now() < this.#nextSeedCheckMs) return undefined
+    this.#nextSeedCheckMs = Number.POSITIVE_INFINITY
+    const url = seeds[this.#seedChecks++ % seeds.length] as string
+    const answer = await this.#request(url, identity.id)
+    const isForeign = answer.type === 'reply' && isOtherFleet(answer.error)
+    const found = isForeign && fleet.gateway !== undefined ? await this.successor([], [url]) : undefined
+    this.#nextSeedCheckMs = this.#runtime.now() + checkIntervalMs / 2
+    if (!isForeign || fleet.identity?.id !== identity.id) return undefined
+    return found === undefined || isSameFleet(identity, found.topology) ? void onForeignSeed(url) : found
+  }
+
+  /** Works like `former`, at most once per periodic poll. */
+  async formerIfDue(): Promise<Candidate | undefined> {
+    if (this.#runtime.now() < this.#nextSearchMs) return undefined
+    this.#nextSearchMs = Number.POSITIVE_INFINITY
+    const former = await this.former()
+    this.#nextSearchMs = this.#runtime.now() + this.#options.checkIntervalMs / 2
+    return former
   }
 
   /**
@@ -71,7 +109,7 @@ export class FleetSearch {
     const { identity, urls } = this.#fleet
     const seeds = foreignUrls.filter((url) => this.#seeds.includes(url))
     if (identity === undefined || seeds.length === 0) return undefined
-    const untried = this.#isSeedsOnly ? [] : [...urls.values()].filter((url) => !tried.includes(url))
+    const untried = this.#options.isSeedsOnly ? [] : [...urls.values()].filter((url) => !tried.includes(url))
     const isForwarded = this.#fleet.gateway !== undefined
     const probed = (isForwarded ? this.#seeds : seeds).flatMap((url) => Array<string>(seedProbes).fill(url))
     for (let round = 1; ; round++) {
@@ -91,7 +129,7 @@ export class FleetSearch {
     for (const { identity, urls } of this.#former) {
       // The calls to the current members would reveal it if one of their addresses changed hands.
       const inUse = new Set(this.#fleet.urls.values())
-      const unused = this.#isSeedsOnly
+      const unused = this.#options.isSeedsOnly
         ? this.#seeds
         : [...new Set([...this.#seeds, ...urls])].filter((url) => !inUse.has(url))
       const candidates = await this.#candidatesAt(identity, shuffled(this.#runtime, unused).slice(0, addressesTriedMax))
@@ -139,7 +177,7 @@ export class FleetSearch {
    * for another fleet than the given one.
    */
   async #candidatesAt({ id }: FleetIdentity, urls: readonly string[]): Promise<Candidate[]> {
-    const probe = (url: string) => this.#probe(url, this.#seeds.includes(url) ? undefined : id)
+    const probe = (url: string) => this.probe(url, this.#seeds.includes(url) ? undefined : id)
     const answers = await Promise.all(urls.map(async (url) => ({ url, topology: await probe(url) })))
     return answers.filter((answer): answer is Candidate =>
       Boolean(answer.topology?.members.some(({ status }) => isOnRing(status))),

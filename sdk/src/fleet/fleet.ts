@@ -16,8 +16,9 @@ import {
 import type { Runtime } from '../time/timers.ts'
 import { type AddressMap, baseUrlOf } from '../transport/address.ts'
 import type { Connection, ConnectionOptions } from '../transport/connection.ts'
+import type { Availability } from './availability.ts'
+import type { BreakerState } from './breaker.ts'
 import { Endpoint } from './endpoint.ts'
-import { Availability, type BreakerState } from './health.ts'
 import { type FleetIdentity, identityOf, isSameFleet } from './identity.ts'
 import { type Routes, routesOf } from './router.ts'
 
@@ -44,9 +45,8 @@ export interface FleetOptions {
   readonly runtime: Runtime
   readonly seeds: readonly string[]
   readonly addressMap: AddressMap
+  readonly availability: Availability
   open(url: string, options: EndpointOptions): Connection
-  /** Called when the whole fleet becomes unavailable, and when it recovers. */
-  onAway(isAway: boolean): void
   /** Called with each topology that the client has adopted. `before` is given if it belongs to another fleet. */
   onIdentity(identity: FleetIdentity, before: FleetIdentity | undefined): void
   /** Called when new calls will take another path than those in flight, which they could therefore overtake. */
@@ -73,7 +73,6 @@ export class Fleet {
   identity: FleetIdentity | undefined = undefined
   /** The endpoint that gets all calls, or undefined while routing is direct. */
   gateway: Endpoint | undefined = undefined
-  readonly availability: Availability
   /** The endpoint of each ring member, in the ring's order, or undefined if that node has no usable address. */
   #members: readonly (Endpoint | undefined)[] = []
   /** The capabilities in the latest hello frame that came through a gateway. */
@@ -82,7 +81,6 @@ export class Fleet {
 
   constructor(options: FleetOptions) {
     this.#options = options
-    this.availability = new Availability(options.onAway)
   }
 
   /** The URLs at which this client reaches the ring's members, by node name. */
@@ -105,7 +103,7 @@ export class Fleet {
 
   /** Returns the endpoint that gets a ring token's commands, like `coordinatorOf`. */
   coordinatorAt(token: number): Endpoint | undefined {
-    if (token < 0 || this.availability.isUnreachable) return undefined
+    if (token < 0 || this.#options.availability.isOutage) return undefined
     return this.gateway ?? this.#members[(this.routes as Routes).ring.coordinatorIndex(token)]
   }
 

@@ -67,26 +67,26 @@ export class RoutingChoice {
     if (isFirst && routing === 'forwarded') fleet.forwardThrough(source)
     if (routing !== 'auto') return
     if (fleet.gateway !== undefined || fleet.entrances().some(({ forwards }) => forwards) || fleet.urls.size === 0)
-      this.doubt()
+      this.checkAddresses()
     else if (isFirst && !this.#hasAnyAnswered())
       this.#firstTimer = this.#options.runtime
-        .setTimeout(() => this.#hasAnyAnswered() || this.doubt(), firstSurveyMs)
+        .setTimeout(() => this.#hasAnyAnswered() || this.checkAddresses(), firstSurveyMs)
         .unref()
   }
 
   /** Reports that an address has failed or is slow to connect. Starts a survey if that could change the route. */
-  doubt(): void {
+  checkAddresses(): void {
     const { fleet, routing } = this.#options
     if (routing !== 'auto' || this.#isSurveying || this.#isStopped || fleet.identity === undefined) return
     if (this.#options.runtime.now() - this.#surveyedMs < surveyIntervalMs) return
     const sample = this.#sample(fleet.identity)
-    const doubted = sample.filter((one) => !one.hasAnswered || one.forwards || isFailing(one) || fleet.gateway)
-    const atWorst = sample.map((one) => this.#reachOf(one, doubted.includes(one)))
+    const suspect = sample.filter((one) => !one.hasAnswered || one.forwards || isFailing(one) || fleet.gateway)
+    const atWorst = sample.map((one) => this.#reachOf(one, suspect.includes(one)))
     if (fleet.gateway === undefined && sample.length > 0 && !needsForwarding(atWorst)) return
     const isFirst = this.#surveyedMs === Number.NEGATIVE_INFINITY
     this.#isSurveying = true
     const chosen = new Promise<void>((resolve) => {
-      void this.#survey(sample, doubted, () => {
+      void this.#survey(sample, suspect, () => {
         this.firstChoice = undefined
         resolve()
       })
@@ -111,16 +111,16 @@ export class RoutingChoice {
     return shuffled(this.#options.runtime, usable).slice(0, sampleMax)
   }
 
-  /** Probes the doubted addresses. A member that has not answered after `provisionalMs` counts as unreachable so far. */
-  async #survey(sample: readonly Endpoint[], doubted: readonly Endpoint[], onChosen: () => void): Promise<void> {
+  /** Probes the suspect addresses. A member that has not answered after `provisionalMs` counts as unreachable so far. */
+  async #survey(sample: readonly Endpoint[], suspect: readonly Endpoint[], onChosen: () => void): Promise<void> {
     const { fleet, refresher, deadlines, provisionalMs } = this.#options
     const wasDirect = fleet.gateway === undefined
-    const unanswered = new Set(doubted)
-    const probes = Promise.all(doubted.map(async (one) => (await this.#probe(one)) && unanswered.delete(one)))
+    const unanswered = new Set(suspect)
+    const probes = Promise.all(suspect.map(async (one) => (await this.#probe(one)) && unanswered.delete(one)))
     const choose = () => this.#choose(sample, unanswered)
     const alarm = new Alarm(() => void choose().then(onChosen))
     // Addresses that are known to lead to other members need no wait, and a slow network gets a longer one.
-    if (doubted.every(({ forwards }) => forwards)) void choose()
+    if (suspect.every(({ forwards }) => forwards)) void choose()
     else if (wasDirect)
       deadlines.add(alarm, Math.ceil(Math.max(provisionalMs, 2 * refresher.lastFetchMs)), this.#options.runtime.now())
     await probes
@@ -150,7 +150,7 @@ export class RoutingChoice {
     const isCurrent = refresher.isFresh(surveyIntervalMs) && ![...unanswered].some(({ hasAnswered }) => hasAnswered)
     if (fleet.gateway === undefined && !isCurrent && this.#isNeeded(sample, unanswered)) await refresher.refresh()
     const isNeeded = this.#isNeeded(sample, unanswered)
-    if (this.#isStopped || isNeeded === undefined || refresher.lastError !== undefined) return
+    if (this.#isStopped || isNeeded === undefined || refresher.hasFailed) return
     const source = refresher.sourceUrl as string
     const seed = isNeeded && (seeds.includes(source) ? source : await this.#answeringSeed())
     if (this.#isStopped) return

@@ -8,15 +8,14 @@
  *
  * A fetch tries the node that triggered it, the source of the last topology, a few other members, and finally the
  * seeds. It accepts only the client's own fleet. If it finds nothing but other fleets, fleet-search.ts takes over.
- * Beside each periodic poll, the client checks on a new connection that one of its seeds still leads to its fleet.
  */
 
-import { isOtherFleet, RingholdError, type Topology } from '../protocol/index.ts'
+import { RingholdError, type Topology } from '../protocol/index.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
 import { type Runtime, type Timer, Waiters } from '../time/timers.ts'
 import type { TopologyAnswer } from '../transport/connection.ts'
-import type { Fleet } from './fleet.ts'
-import { type Candidate, FleetSearch, shuffled } from './fleet-search.ts'
+import type { Availability } from './availability.ts'
+import { type Candidate, FleetSearch, type FleetSearchOptions, shuffled } from './fleet-search.ts'
 import { isSameFleet } from './identity.ts'
 import type { Routes } from './router.ts'
 import { type FailedFetch, type FetchedTopology, fetchTopology, type TopologySource } from './topology-fetch.ts'
@@ -27,31 +26,22 @@ const refreshJitterMs = 50
 const probeMs = 1000
 /** The shortest pause between two such fetches. A process that has nothing else to do exits during it. */
 const probePauseMs = 200
-/** A probe that is this much later than planned is overdue. */
-const overdueMs = 1000
 const soonMs = 500
 const soonJitterMs = 500
 const checkJitter = 0.2
 /** Number of randomly chosen members that a fetch may try in addition to the seeds. */
 const membersTriedMax = 5
 
-export interface TopologyRefresherOptions {
-  readonly runtime: Runtime
-  readonly fleet: Fleet
+export interface TopologyRefresherOptions extends FleetSearchOptions {
+  readonly availability: Availability
   readonly deadlines: Deadlines
-  readonly seeds: readonly string[]
-  /** Whether the client must contact nothing but its seeds. */
-  readonly isSeedsOnly: boolean
   readonly timeoutMs: number
-  readonly checkIntervalMs: number
   /** Called when the ring has changed. `before` is undefined for the first topology. */
   onRing(routes: Routes, before: Routes | undefined): void
   /** Called after each successful fetch, before the calls that wait for it go on. */
   onFetched(isFirst: boolean): void
   /** Called after each fetch that has reached no node. */
   onUnanswered(): void
-  /** Called when a seed leads to another fleet, and the client stays with its own. */
-  onForeignSeed(url: string): void
   /** Called for the first of a series of failed fetches, and for each member that has no usable address. */
   onError(error: RingholdError): void
 }
@@ -66,9 +56,6 @@ export class TopologyRefresher {
   readonly #search: FleetSearch
   /** A fleet that the client had left and has seen again, or to which its seeds have moved. The next fetch takes it. */
   #nextFleet: Candidate | undefined
-  #nextSeedCheckMs: number
-  #seedChecks = 0
-  #nextSearchMs = 0
   /** Whether the last fetch found only other fleets, and could take none of them. */
   #isAmongOtherFleets = false
   /** How long the last fetch took, in milliseconds. */
@@ -77,9 +64,6 @@ export class TopologyRefresher {
   #preferred: string | undefined
   #source: TopologySource | undefined
   #lastEndMs = Number.NEGATIVE_INFINITY
-  #lastError: RingholdError | undefined
-  /** The time at which the next fetch, or the one in flight, becomes overdue. */
-  #overdueAtMs = 0
   #isStopped = false
   #checkTimer: Timer | undefined
   #soonTimer: Timer | undefined
@@ -92,21 +76,12 @@ export class TopologyRefresher {
     this.#runtime = options.runtime
     this.refreshed = new Waiters(options.runtime)
     this.changed = new Waiters(options.runtime)
-    this.#search = new FleetSearch(options, (url, fleetId) => this.#probe(url, fleetId))
-    this.#nextSeedCheckMs = options.runtime.now() + options.checkIntervalMs / 2
+    this.#search = new FleetSearch(options, (url, fleetId) => this.#request(url, fleetId))
   }
 
-  /** The error of the last fetch, or undefined if it succeeded. */
-  get lastError(): RingholdError | undefined {
-    return this.#lastError
-  }
-
-  /**
-   * Whether the last fetch has failed, and the next is not overdue. Calls that need a topology then fail immediately
-   * instead of waiting for it.
-   */
-  get isDown(): boolean {
-    return this.#lastError !== undefined && this.#runtime.now() < this.#overdueAtMs
+  /** Whether the last fetch has failed. */
+  get hasFailed(): boolean {
+    return this.#options.availability.fetchError !== undefined
   }
 
   /** The address that the latest topology came from. */
@@ -121,19 +96,14 @@ export class TopologyRefresher {
 
   /** Returns whether the last fetch has succeeded, less than `ms` milliseconds ago. */
   isFresh(ms: number): boolean {
-    return this.#lastError === undefined && this.#runtime.now() - this.#lastEndMs < ms
+    return !this.hasFailed && this.#runtime.now() - this.#lastEndMs < ms
   }
 
   /** Returns the topology at one address without adopting it, or undefined unless the client's fleet answers there. */
   async probeOwn(url: string): Promise<Topology | undefined> {
     const { identity } = this.#options.fleet
-    const topology = identity && (await this.#probe(url, identity.id))
+    const topology = identity && (await this.#search.probe(url, identity.id))
     return identity && topology && isSameFleet(identity, topology) ? topology : undefined
-  }
-
-  async #probe(url: string, fleetId?: string): Promise<Topology | undefined> {
-    const answer = await this.#request(url, fleetId)
-    return answer.type === 'topology' ? answer.reply?.topology : undefined
   }
 
   /** Requests the topology on a new connection, which may lead elsewhere than the existing ones. */
@@ -164,7 +134,7 @@ export class TopologyRefresher {
 
   /** Starts a fetch after a call has got no response, to find out whether the other nodes respond. */
   noteSilence(): void {
-    if (this.#lastError === undefined && !this.isFresh(probeMs)) void this.refresh()
+    if (!this.hasFailed && !this.isFresh(probeMs)) void this.refresh()
   }
 
   /** Schedules a fetch if a node reports a ring checksum that differs from the client's. */
@@ -195,14 +165,13 @@ export class TopologyRefresher {
     this.#soonTimer = undefined
     await this.#keepInterval()
     if (this.#isStopped) return
-    const { fleet, onRing, onFetched } = this.#options
+    const { fleet, availability, onRing, onFetched } = this.#options
     const before = fleet.routes
     const fleetId = fleet.identity?.id
     const beganMs = this.#runtime.now()
     this.#refreshes++
     const previousEndMs = this.#lastEndMs
     const result = await this.#find()
-    this.#overdueAtMs = this.#runtime.now() + probeMs + overdueMs
     this.#lastEndMs = this.#runtime.now()
     this.lastFetchMs = this.#lastEndMs - beganMs
     this.#isAmongOtherFleets = 'error' in result && result.foreignUrls.length > 0
@@ -215,8 +184,8 @@ export class TopologyRefresher {
     const { routes } = fleet
     if (routes && routes.ring !== before?.ring) onRing(routes, before)
     if (routes?.ring !== before?.ring || fleet.identity?.id !== fleetId) this.changed.notify()
-    void this.#searchFormerFleet()
-    if (before !== undefined && !fleet.availability.hasFetchFailed) void this.#checkSeed()
+    void this.#moveTo(this.#search.formerIfDue())
+    if (before !== undefined && !availability.isSilent) void this.#moveTo(this.#search.checkSeedIfDue())
   }
 
   /** Adopts the topology of a former fleet that has reappeared, of the client's own fleet, or of its successor. */
@@ -231,7 +200,7 @@ export class TopologyRefresher {
     )
     if (!('error' in result) || result.isRefused) return result
     // One failed fetch does not show that the members are gone, so they get a second chance after the first.
-    const tried = this.#lastError === undefined ? [] : urls
+    const tried = this.hasFailed ? urls : []
     return this.#adopt(await this.#search.successor(tried, result.foreignUrls)) ?? result
   }
 
@@ -255,7 +224,7 @@ export class TopologyRefresher {
     const abort = new AbortController()
     const alarm = new Alarm(() => abort.abort())
     deadlines.add(alarm, timeoutMs, this.#runtime.now())
-    if (this.isDown) this.#overdueAtMs = Math.max(this.#overdueAtMs, this.#runtime.now() + timeoutMs + overdueMs)
+    this.#options.availability.probing(timeoutMs)
     try {
       return await request(abort)
     } finally {
@@ -265,27 +234,22 @@ export class TopologyRefresher {
 
   #succeeded({ source, problems }: FetchedTopology): void {
     this.#source = source
-    this.#lastError = undefined
-    this.#options.fleet.availability.answered(this.#runtime.now())
+    this.#options.availability.fetched()
     for (const problem of problems) this.#options.onError(problem)
   }
 
   #failed({ error, isRefused }: FailedFetch, previousEndMs: number): void {
     if (this.#isStopped) return
-    const { fleet, onError, onUnanswered } = this.#options
+    const { fleet, availability, onError, onUnanswered } = this.#options
     const nowMs = this.#runtime.now()
     // Open streams can work although new requests do not, as behind a proxy at its connection limit.
     const streams = fleet.entrances().flatMap(({ connection }) => connection.stream ?? [])
-    const hasPong = this.#lastError !== undefined && streams.some(({ quietMs }) => quietMs < nowMs - previousEndMs)
+    const hasPong = this.hasFailed && streams.some(({ quietMs }) => quietMs < nowMs - previousEndMs)
     for (const stream of streams) stream.ping()
     this.#failures++
-    if (!this.#lastError) onError(error)
-    this.#lastError = error
-    if (isRefused || hasPong) fleet.availability.answered(nowMs)
-    else {
-      fleet.availability.unanswered(nowMs)
-      onUnanswered()
-    }
+    if (!this.hasFailed) onError(error)
+    availability.fetchFailed(error, isRefused || hasPong, probeMs)
+    if (availability.isSilent) onUnanswered()
   }
 
   #addresses(): string[] {
@@ -304,9 +268,7 @@ export class TopologyRefresher {
   }
 
   async #keepInterval(): Promise<void> {
-    const intervalMs = this.#options.fleet.availability.isAway
-      ? this.#probePauseMs * (1 - checkJitter)
-      : refreshIntervalMs
+    const intervalMs = this.#options.availability.isAway ? this.#probePauseMs * (1 - checkJitter) : refreshIntervalMs
     const waitMs = this.#lastEndMs + intervalMs + this.#runtime.random() * refreshJitterMs - this.#runtime.now()
     if (waitMs <= 0) return
     await new Promise<void>((resolve) => {
@@ -323,36 +285,13 @@ export class TopologyRefresher {
     if (this.#isStopped) return
     const spread = 1 + checkJitter * (2 * this.#runtime.random() - 1)
     const { checkIntervalMs } = this.#options
-    const intervalMs = this.#lastError === undefined ? checkIntervalMs : Math.min(this.#probePauseMs, checkIntervalMs)
+    const intervalMs = this.hasFailed ? Math.min(this.#probePauseMs, checkIntervalMs) : checkIntervalMs
     this.#checkTimer = this.#runtime.setTimeout(() => this.refresh(), intervalMs * spread).unref()
   }
 
-  /** Looks for a fleet that the client has left, at most once per periodic check. */
-  async #searchFormerFleet(): Promise<void> {
-    if (this.#runtime.now() < this.#nextSearchMs) return
-    this.#nextSearchMs = Number.POSITIVE_INFINITY
-    const former = await this.#search.former()
-    this.#nextSearchMs = this.#runtime.now() + this.#options.checkIntervalMs / 2
-    if (former !== undefined) await this.#moveTo(former)
-  }
-
-  /** Checks where the next seed leads, at most once per periodic check. */
-  async #checkSeed(): Promise<void> {
-    const { fleet, seeds, checkIntervalMs, onForeignSeed } = this.#options
-    const { identity } = fleet
-    if (identity?.id === undefined || this.#runtime.now() < this.#nextSeedCheckMs) return
-    this.#nextSeedCheckMs = Number.POSITIVE_INFINITY
-    const url = seeds[this.#seedChecks++ % seeds.length] as string
-    const answer = await this.#request(url, identity.id)
-    const isForeign = answer.type === 'reply' && isOtherFleet(answer.error)
-    const found = isForeign && fleet.gateway !== undefined ? await this.#search.successor([], [url]) : undefined
-    this.#nextSeedCheckMs = this.#runtime.now() + checkIntervalMs / 2
-    if (!isForeign || this.#isStopped || fleet.identity?.id !== identity.id) return
-    if (found === undefined || isSameFleet(identity, found.topology)) onForeignSeed(url)
-    else await this.#moveTo(found)
-  }
-
-  async #moveTo(candidate: Candidate): Promise<void> {
+  async #moveTo(search: Promise<Candidate | undefined>): Promise<void> {
+    const candidate = await search
+    if (candidate === undefined) return
     this.#nextFleet = candidate
     await this.#flight
     await this.refresh()

@@ -25,7 +25,7 @@ export class ReadLease implements RequestedLease {
   readonly #key: GetCommand
   #state: 'unsent' | 'sent' | 'granted' | 'lost' | 'over' = 'unsent'
   #grantedMs: number | undefined
-  #isDoubted = false
+  #needsCheck = false
   #isDropped = false
   #onSettled: (() => void) | undefined
 
@@ -41,7 +41,7 @@ export class ReadLease implements RequestedLease {
 
   send(): boolean {
     if (this.#state !== 'unsent' || this.#isDropped) {
-      this.doubt()
+      this.requireCheck()
       return false
     }
     this.#state = 'sent'
@@ -69,8 +69,8 @@ export class ReadLease implements RequestedLease {
   }
 
   /** Makes a load request the lease again before it relies on it, because the key may have changed since the read. */
-  doubt(): void {
-    this.#isDoubted = true
+  requireCheck(): void {
+    this.#needsCheck = true
   }
 
   /** Hands the lease to a load, which must end it. Returns undefined if it has not been granted. */
@@ -78,7 +78,7 @@ export class ReadLease implements RequestedLease {
     if (this.#state !== 'granted') return void this.drop(true)
     this.#state = 'over'
     const isRecent = this.#engine.runtime.now() - (this.#grantedMs as number) < renewEveryMs
-    return { lease: this.lease, isCertain: isRecent && !this.#isDoubted }
+    return { lease: this.lease, isCertain: isRecent && !this.#needsCheck }
   }
 
   /**

@@ -140,7 +140,7 @@ export interface Grant {
 export interface RequestedLease extends Leasing {
   readonly isInFlight: boolean
   whenSettled(): Promise<void>
-  doubt(): void
+  requireCheck(): void
   take(): Grant | undefined
   drop(mayBeMissing: boolean): void
 }
@@ -210,7 +210,7 @@ export class Loads {
     const { lease } = readers
     readers.lease = undefined
     // Another call has its own timeouts, and may have read the key before an invalidation that this call has seen.
-    if (lease !== own) lease?.doubt()
+    if (lease !== own) lease?.requireCheck()
     return lease
   }
 
@@ -237,7 +237,7 @@ export class Loads {
     const start = keyIdOf({ cache, key: prefix })
     for (const { id, flight, lease } of this.#keys.values()) {
       if (!id.startsWith(start)) continue
-      if (tags === undefined) lease?.doubt()
+      if (tags === undefined) lease?.requireCheck()
       if (tags === undefined || flight?.tags.some((tag) => tags.includes(tag))) flight?.supersede()
     }
   }
@@ -247,7 +247,7 @@ export class Loads {
     // Fast path: usually no load is in flight, so avoid building the ID.
     const readers = this.#keys.size > 0 ? this.#keys.get(keyIdOf(key)) : undefined
     readers?.flight?.supersede()
-    readers?.lease?.doubt()
+    readers?.lease?.requireCheck()
   }
 
   /** Records that the stale value with this version could not be reloaded. */

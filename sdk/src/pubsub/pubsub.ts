@@ -4,8 +4,8 @@
  */
 import { type CallSettings, givenSettings, noOptions, timeoutMsMax } from '../call-options.ts'
 import type { Events } from '../events.ts'
+import type { Availability } from '../fleet/availability.ts'
 import type { Fleet } from '../fleet/fleet.ts'
-import type { Outage } from '../fleet/outage.ts'
 import type { TopologyRefresher } from '../fleet/topology-refresher.ts'
 import type { Settings } from '../options.ts'
 import { badOption } from '../protocol/bad-option.ts'
@@ -53,7 +53,7 @@ export interface PubSubParts {
   readonly settings: Settings
   readonly fleet: Fleet
   readonly refresher: TopologyRefresher
-  readonly outage: Outage
+  readonly availability: Availability
   readonly credentialsFor: (url: string) => Authenticator
   readonly deadlines: Deadlines
   readonly events: Events
@@ -223,13 +223,13 @@ export class PubSub implements AdapterAccess {
 
   /** Returns the error that ends a call at once. Without `failOpen`, a call waits for a fleet that is yet to start. */
   #outageFor({ failOpen }: CallSettings): RingholdError | undefined {
-    const { fleet, outage } = this.#parts
-    return failOpen || fleet.routes !== undefined ? outage.error : undefined
+    const { fleet, availability } = this.#parts
+    return failOpen || fleet.routes !== undefined ? availability.outageError : undefined
   }
 
   async #refuse(error: RingholdError, settings: PublishSettings): Promise<number> {
     settings.signal?.throwIfAborted()
-    await this.#parts.outage.yieldIfDue()
+    await this.#parts.availability.yieldIfDue()
     this.#failPublishOpen(error, settings)
     return 0
   }
@@ -243,7 +243,7 @@ export class PubSub implements AdapterAccess {
   async #untilStarted(subscriber: Subscriber, settings: CallSettings): Promise<void> {
     const { deadlines } = this.#parts
     await new Promise<void>((resolve) => {
-      if (this.#outageFor(settings) !== undefined) return resolve(this.#parts.outage.yieldIfDue())
+      if (this.#outageFor(settings) !== undefined) return resolve(this.#parts.availability.yieldIfDue())
       const end = () => {
         deadlines.remove(alarm)
         this.#starting.delete(end)
@@ -272,7 +272,7 @@ export class PubSub implements AdapterAccess {
     if (executed === 'no' && reason !== undefined) return reason
     const detail = `no node responded within ${timeoutMs} ms`
     const facts = { detail, executed, ...(this.#link && { node: this.#link.url }) }
-    return this.#parts.outage.explain(new RingholdError('RINGHOLD_TIMEOUT', facts))
+    return this.#parts.availability.explain(new RingholdError('RINGHOLD_TIMEOUT', facts))
   }
 
   #connect(): void {
@@ -309,7 +309,7 @@ export class PubSub implements AdapterAccess {
     this.#wasMember = this.#parts.fleet.gateway === undefined && this.#isMember(url)
     this.#lastError = undefined
     // A subscriber may read or publish as soon as it learns of its gap.
-    if (this.#parts.outage.isKnown) this.#parts.fleet.availability.served()
+    if (this.#parts.availability.isOutage) this.#parts.availability.served()
     this.#topics.open(link)
     link.receive(opened.head)
     this.publisher.resume()

@@ -104,7 +104,7 @@ export async function update<T>(
   const work = ({ signal }: Abortable) => {
     const run = () => runInQueue(context, round, { ...call, signal, failOpen: false })
     // In a known outage the first command fails at once, so it need not wait for an update that is stuck.
-    return engine.outage.error === undefined ? engine.updates.run(id, queue, run) : run()
+    return engine.availability.outageError === undefined ? engine.updates.run(id, queue, run) : run()
   }
   const startedMs = engine.runtime.now()
   try {

@@ -1,6 +1,6 @@
 import { test } from 'tap'
 import { RetryBudget, refillDelayMs, retryCost, tokensMax, tokensPerMs } from '#sdk/call/retry-budget.js'
-import { Breaker, openMs } from '#sdk/fleet/health.js'
+import { Breaker, openMs } from '#sdk/fleet/breaker.js'
 
 test('a circuit breaker opens only after three consecutive failures', async (t) => {
   const breaker = new Breaker()

@@ -1,5 +1,6 @@
 /** Tests how a client recognizes its fleet, also if the nodes are too old to have an ID, and how it chooses its routing. */
 import { test } from 'tap'
+import { Availability } from '#sdk/fleet/availability.js'
 import { Fleet } from '#sdk/fleet/fleet.js'
 import { FleetSearch, formerFleetMs, formerFleetsMax } from '#sdk/fleet/fleet-search.js'
 import { identityOf, isSameFleet } from '#sdk/fleet/identity.js'
@@ -29,18 +30,18 @@ function searchOf(seeds: readonly string[], names: readonly string[]) {
     seeds,
     addressMap: {},
     open,
-    onAway: ignore,
+    availability: new Availability({ runtime: systemRuntime, probe: ended, onAway: ignore }),
     onIdentity: ignore,
     onNewPath: ignore,
   })
   const answers = new Map<string, Topology>()
   fleet.adopt(topologyOf('a', names))
-  return {
-    answers,
-    search: new FleetSearch({ runtime: systemRuntime, fleet, isSeedsOnly: false, seeds }, async (url) =>
-      answers.get(url),
-    ),
-  }
+  const options = { runtime: systemRuntime, fleet, isSeedsOnly: false, seeds, checkIntervalMs: 5_000 }
+  const search = new FleetSearch({ ...options, onForeignSeed: ignore }, async (url) => {
+    const topology = answers.get(url)
+    return topology ? { type: 'topology', reply: { topology, etag: undefined } } : { type: 'aborted' }
+  })
+  return { answers, search }
 }
 
 test('a fleet is recognized by any of its IDs, and without an ID by a member', async (t) => {

@@ -5,7 +5,7 @@
 import type { ByteCommand, Command, Outcome } from '@ringhold/sdk/protocol'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
-import { Breaker } from '#sdk/fleet/health.js'
+import { Breaker } from '#sdk/fleet/breaker.js'
 import {
   backoffOf,
   candidatesMax,

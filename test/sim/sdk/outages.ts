@@ -144,7 +144,7 @@ class Shop {
 
   async #timed<T>({ name, engine }: Application, call: () => Promise<T>): Promise<T> {
     const world = this.#world
-    const [isKnown, beganMs] = [engine.outage.isKnown, world.now]
+    const [isKnown, beganMs] = [engine.availability.isOutage, world.now]
     const result = await call()
     if (isKnown) world.count('call in a known outage')
     if (isKnown && world.now > beganMs) world.oracle.breach(`${name} waited ${world.now - beganMs} ms in an outage`)
