@@ -1,7 +1,7 @@
 /** The methods that applications call on a named cache. */
 
-import { type BatchOptions, executeMany } from './call/batch.ts'
 import { type AdapterStep, invalidateLater } from './call/late-invalidations.ts'
+import { executeMany, type MultiKeyOptions } from './call/multi-key-call.ts'
 import type { ResultDecoder } from './call/result-decoder.ts'
 import { asOneCall } from './call/whole-calls.ts'
 import {
@@ -555,7 +555,14 @@ export class Cache<Value = unknown> {
   async #executeMany<C extends Command, R>(
     keys: readonly string[],
     commands: readonly C[],
-    { settings, ownSettings, read, whenUnreachable, onProgress, doneBefore }: ResultDecoder<C, R> & BatchOptions<C, R>,
+    {
+      settings,
+      ownSettings,
+      read,
+      whenUnreachable,
+      onProgress,
+      doneBefore,
+    }: ResultDecoder<C, R> & MultiKeyOptions<C, R>,
   ): Promise<R[]> {
     if (onProgress !== undefined && typeof onProgress !== 'function') throw badOption('`onProgress` must be a function')
     this.#engine.begin()

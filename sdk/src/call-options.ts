@@ -76,6 +76,8 @@ export interface CallSettings {
    * ahead of the commands that wait to be sent. A lock has one such call at a time, which bounds their number.
    */
   readonly isUrgent?: boolean
+  /** Whether the call bypasses its key's queue, because the queued calls are waiting for it. */
+  readonly skipsQueue?: boolean
 }
 
 /** The settings of a cache, which apply to calls without options and to writes without a TTL. */

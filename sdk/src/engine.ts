@@ -1,12 +1,14 @@
 /**
- * The engine holds the state that all caches of one client share: connections, topology, admission control, deadlines,
+ * The engine holds the state that all caches of one client share: connections, topology, the in-flight limit, deadlines,
  * the retry budget and near caches. It creates these parts, runs commands with them, and shuts them down.
  */
 import { availableParallelism } from 'node:os'
 import { Backlog } from './call/backlog.ts'
-import { Admission, Call, type CallDependencies, type Counters } from './call/call.ts'
+import { Call, type CallParts } from './call/call.ts'
 import { Hedging } from './call/hedging.ts'
-import { KeyOrder } from './call/key-order.ts'
+import { type Counters, InFlightLimit } from './call/in-flight-limit.ts'
+import { KeyBatch } from './call/key-batch.ts'
+import { KeyScheduler } from './call/key-scheduler.ts'
 import { LateDeletes } from './call/late-deletes.ts'
 import { PlainCalls } from './call/plain-calls.ts'
 import { Recovery } from './call/recovery.ts'
@@ -92,7 +94,7 @@ export interface EngineHost {
   readonly openConnection: (options: ConnectionOptions) => Connection
 }
 
-export class Engine implements CallDependencies {
+export class Engine implements CallParts {
   readonly runtime: Runtime
   readonly settings: Settings
   readonly limits: Limits
@@ -101,10 +103,10 @@ export class Engine implements CallDependencies {
   readonly routing: RoutingChoice
   readonly availability: Availability
   readonly reads = new Reads()
-  readonly admission: Admission
+  readonly inFlight: InFlightLimit
   readonly deadlines: Deadlines
   readonly hedging: Hedging
-  readonly order = new KeyOrder<Call>()
+  readonly scheduler: KeyScheduler = new KeyScheduler(this, (members) => new KeyBatch(this, members as Call[]))
   readonly backlog = new Backlog()
   readonly budget = new RetryBudget()
   readonly counters: Counters = {
@@ -120,14 +122,14 @@ export class Engine implements CallDependencies {
   readonly plainCalls: PlainCalls = new PlainCalls(this)
   readonly wholeCalls: WholeCalls
   readonly delayed: DelayedCalls = new DelayedCalls(this)
-  readonly recovery: Recovery
+  readonly recovery: Recovery = new Recovery(this)
   readonly busyWait: BusyWait
   readonly loads: Loads
   readonly locks: Locks
   readonly near: NearCaches
   readonly updates: UpdateQueues
   readonly pubsub: PubSub
-  readonly #refresher: TopologyRefresher
+  readonly refresher: TopologyRefresher
   /** A random client ID, which lets a node recognize that several connections belong to the same client. */
   readonly #clientId: number
   readonly #openConnection: EngineHost['openConnection']
@@ -150,8 +152,8 @@ export class Engine implements CallDependencies {
     this.updates = new UpdateQueues(runtime)
     this.lateDeletes = new LateDeletes({
       runtime,
-      isBlocked: (failed) => this.recovery.blocks(failed),
-      hasCallBetween: (first, second) => this.recovery.hasCallBetween(first, second),
+      isBlocked: (failed) => this.scheduler.blocks(failed),
+      hasCallBetween: (first, second) => this.scheduler.hasCallBetween(first, second),
       send: (command) => this.#deleteLate(command),
       onChange: (change) => this.events.emit('lateDelete', change),
       isPaused: () => this.availability.isOutage,
@@ -174,9 +176,9 @@ export class Engine implements CallDependencies {
       open: (url, options) => this.#open(url, options),
       availability,
       onIdentity: (identity, before) => this.#onIdentity(identity, before),
-      onNewPath: () => this.recovery.queueBehindCallsInFlight(),
+      onNewPath: () => this.scheduler.pathChanged(),
     })
-    this.#refresher = new TopologyRefresher({
+    this.refresher = new TopologyRefresher({
       runtime,
       fleet: this.fleet,
       deadlines: this.deadlines,
@@ -197,41 +199,20 @@ export class Engine implements CallDependencies {
       seeds,
       provisionalMs: Math.min(connectTimeoutMs, settings.timeoutMs) / 4,
       fleet: this.fleet,
-      refresher: this.#refresher,
+      refresher: this.refresher,
       deadlines: this.deadlines,
       warn: (code, message) => this.events.warn(code, message),
     })
-    this.admission = new Admission(runtime, inFlightMax, inFlightBytesMax)
-    const { fleet, routing, budget, counters, lateDeletes, order } = this
-    this.recovery = new Recovery({
-      runtime,
-      fleet,
-      refresher: this.#refresher,
-      availability,
-      routing,
-      budget,
-      counters,
-      lateDeletes,
-      order,
-    })
-    const route = (call: Call) => void this.recovery.route(call)
-    const checkAddresses = () => routing.checkAddresses()
-    this.hedging = new Hedging({
-      runtime,
-      afterMs: settings.hedgeAfterMs,
-      fleet,
-      counters,
-      lateDeletes,
-      route,
-      checkAddresses,
-    })
+    this.inFlight = new InFlightLimit(runtime, inFlightMax, inFlightBytesMax)
+    const { fleet } = this
+    this.hedging = new Hedging(this, settings.hedgeAfterMs)
     const awakeMs = availableParallelism() > 1 ? awakeUs / 1_000 : 0
-    this.busyWait = new BusyWait({ awakeMs, inFlight: this.admission, runtime })
+    this.busyWait = new BusyWait({ awakeMs, inFlight: this.inFlight, runtime })
     this.pubsub = new PubSub({
       runtime,
       settings,
       fleet,
-      refresher: this.#refresher,
+      refresher: this.refresher,
       availability,
       credentialsFor: (url) => this.#credentialsFor(url, () => fleet.endpoint(url).connection),
       deadlines: this.deadlines,
@@ -265,7 +246,7 @@ export class Engine implements CallDependencies {
     if (this.fleet.routes) return
     // Every call will need undici, whose loading would otherwise compete with the first handshakes and their timeout.
     if (this.settings.transport === 'post') await loadUndici()
-    await this.#refresher.refresh()
+    await this.refresher.refresh()
     if (this.fleet.routes) return
     if (this.#isClosingOrClosed()) throw new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })
     if (!this.settings.failOpen) throw this.availability.fetchError
@@ -273,12 +254,12 @@ export class Engine implements CallDependencies {
 
   /** Fetches the topology again. The promise resolves even if the fetch fails. */
   refresh(): Promise<void> {
-    return this.#refresher.refresh()
+    return this.refresher.refresh()
   }
 
   /** Resolves when a topology fetch that is in flight, or due because a node announced another ring, has ended. */
   afterPendingRefresh(): Promise<void> {
-    return this.#refresher.afterPendingFetch()
+    return this.refresher.afterPendingFetch()
   }
 
   /**
@@ -388,16 +369,16 @@ export class Engine implements CallDependencies {
   }
 
   stats(): ClientStats {
-    const { counters, admission, budget } = this
+    const { counters, inFlight, budget } = this
     return {
       status: this.status,
       ring: this.fleet.routes?.ring.checksum,
       routing: this.fleet.gateway === undefined && this.settings.routing !== 'forwarded' ? 'direct' : 'forwarded',
       ...counters,
-      inFlight: admission.calls,
-      inFlightBytes: admission.bytes,
+      inFlight: inFlight.calls,
+      inFlightBytes: inFlight.bytes,
       retryTokens: budget.tokens,
-      ...this.#refresher.counts,
+      ...this.refresher.counts,
       failedOpen: this.#failedOpen,
       ...this.lateDeletes.counts,
       hits: this.reads.hits,
@@ -422,7 +403,7 @@ export class Engine implements CallDependencies {
   async destroy(): Promise<void> {
     if (this.#status === 'closed') return
     this.#setStatus('closed')
-    this.#refresher.stop()
+    this.refresher.stop()
     this.routing.stop()
     this.lateDeletes.giveUp()
     this.pubsub.destroy()
@@ -435,10 +416,9 @@ export class Engine implements CallDependencies {
   }
 
   #deleteLate(command: DeleteCommand): Promise<unknown> {
-    const settings = { timeoutMs: this.settings.timeoutMs, signal: undefined, failOpen: true }
-    const call = new Call(this, command, () => undefined)
     // Bypass the key's queue and the in-flight limit, because the calls that fill them may be waiting for this delete.
-    call.skipsQueue = true
+    const settings = { timeoutMs: this.settings.timeoutMs, signal: undefined, failOpen: true, skipsQueue: true }
+    const call = new Call(this, command, () => undefined)
     return new Promise((resolve) => call.begin(settings, resolve, resolve, true))
   }
 
@@ -449,7 +429,7 @@ export class Engine implements CallDependencies {
     if (this.lateDeletes.size > 0 && !this.availability.isOutage)
       void this.wholeCalls.run(() => this.lateDeletes.sendAll())
     // Whole calls come first, because they can start commands and messages.
-    for (const inFlight of [this.wholeCalls, this.admission, this.pubsub.publisher.admission]) {
+    for (const inFlight of [this.wholeCalls, this.inFlight, this.pubsub.publisher.limit]) {
       while (inFlight.calls > 0 && this.runtime.now() < endMs && !this.isDestroyed)
         await inFlight.whenIdle(endMs - this.runtime.now())
     }
@@ -463,10 +443,10 @@ export class Engine implements CallDependencies {
 
   #open(url: string, options: EndpointOptions): Connection {
     const { transport, streams, connectionsMax, connectTimeoutMs, tls, clientName } = this.settings
-    const onRing = (ring: string) => this.#refresher.noteRing(ring, url)
+    const onRing = (ring: string) => this.refresher.noteRing(ring, url)
     const limits = { streams, connectionsMax, connectTimeoutMs, limits: this.limits, client: this.#clientId }
     const access = { credentials: this.#credentialsFor(url, () => connection), tls, clientName }
-    const shared = { near: this.near, inFlight: this.admission, onRing }
+    const shared = { near: this.near, inFlight: this.inFlight, onRing }
     const connection: Connection = this.#openConnection({ url, transport, ...limits, ...access, ...shared, ...options })
     return connection
   }
@@ -543,7 +523,7 @@ export class Engine implements CallDependencies {
 
   #onRing({ ring: { checksum, members } }: Routes, before: Routes | undefined): void {
     // A former coordinator may still be forwarding a call that the next one on its key would overtake.
-    this.recovery.queueBehindCallsInFlight()
+    this.scheduler.pathChanged()
     if (this.#isClosingOrClosed()) return
     if (this.#status === 'connecting') {
       this.#setStatus('ready')

@@ -128,7 +128,7 @@ function send(
       engine.failOpen(error, undefined, { ack: 'all', failOpen: settings.failOpen })
       traceFailedOpen(trace, error as RingholdError)
       if (subject.tags === undefined) return undefined
-      if (engine.admission.calls > 0) engine.recovery.deleteAfterSets(cache, subject.tags, lastCall)
+      if (engine.inFlight.calls > 0) engine.scheduler.deleteAfterSets(cache, subject.tags, lastCall)
       engine.lateDeletes.addTags(cache, subject.tags)
       return undefined
     }

@@ -8,33 +8,23 @@
  * Writes are not hedged. For a slow write, the client tells the key's replica that the coordinator is silent. The
  * replica then starts probing, and is ready to take over by the time that the client gives up on the connection.
  */
-import type { Endpoint, Fleet } from '../fleet/fleet.ts'
+import type { Endpoint } from '../fleet/fleet.ts'
 import { RecentWrites } from '../fleet/recent-writes.ts'
 import { capabilities, type GetCommand, HedgeBudget, type Outcome } from '../protocol/index.ts'
-import type { Runtime } from '../time/timers.ts'
 import { type Attempt, type Carrier, cancel } from '../transport/attempt.ts'
-import type { Call, Counters } from './call.ts'
-import type { LateDeletes } from './late-deletes.ts'
-
-export interface HedgingOptions {
-  readonly runtime: Runtime
-  readonly afterMs: number
-  readonly fleet: Fleet
-  readonly counters: Counters
-  readonly lateDeletes: LateDeletes
-  /** Sends a call without hedging, which normally means to its key's coordinator. */
-  readonly route: (call: Call) => void
-  /** Reports that a member is slow to answer for the first time, so its address may not work. */
-  readonly checkAddresses: () => void
-}
+import type { Call } from './call.ts'
+import type { Counters } from './in-flight-limit.ts'
+import type { RecoveryParts } from './recovery.ts'
 
 export class Hedging {
   readonly writes = new RecentWrites()
-  readonly #options: HedgingOptions
+  readonly #parts: RecoveryParts
+  readonly #afterMs: number
   readonly #budget = new HedgeBudget()
 
-  constructor(options: HedgingOptions) {
-    this.#options = options
+  constructor(parts: RecoveryParts, afterMs: number) {
+    this.#parts = parts
+    this.#afterMs = afterMs
   }
 
   /**
@@ -47,7 +37,8 @@ export class Hedging {
     // notice that the coordinator has recovered.
     coordinator.connection.ping()
     const replica = this.#mayHedge(call, call.sentMs) ? this.#replicaOf(call, call.sentMs) : undefined
-    if (replica !== undefined) this.#send(call, replica, { isPaid: false, route: () => this.#options.route(call) })
+    const route = () => void this.#parts.recovery.route(call)
+    if (replica !== undefined) this.#send(call, replica, { isPaid: false, route })
     return replica !== undefined
   }
 
@@ -55,9 +46,9 @@ export class Hedging {
    * Reacts to a call that has waited longer than `afterMs`: pings its node and, for a read, also asks a replica. It is
    * called repeatedly until the call ends.
    */
-  slow(call: Call): void {
-    const { fleet } = this.#options
-    const { hedge, command } = call
+  slow(call: Call, hedge: Hedge | undefined): void {
+    const { fleet } = this.#parts
+    const { command } = call
     // Ignore a slow lease request. It may be waiting for another client's lease, so the node need not be slow.
     if (command.type === 'lease') return
     if (hedge !== undefined) {
@@ -67,10 +58,10 @@ export class Hedging {
     }
     const coordinator = fleet.coordinatorAt(call.token)
     if (coordinator === undefined) return
-    const nowMs = this.#options.runtime.now()
+    const nowMs = this.#parts.runtime.now()
     const isSilent = this.#isSilent(coordinator, nowMs)
     coordinator.connection.ping()
-    if (!coordinator.hasAnswered && !coordinator.isGateway) this.#options.checkAddresses()
+    if (!coordinator.hasAnswered && !coordinator.isGateway) this.#parts.routing.checkAddresses()
     if (command.type !== 'get') {
       if (isSilent) this.#replicaOf(call, nowMs)?.connection.reportSilent(coordinator.name ?? '')
       return
@@ -80,18 +71,18 @@ export class Hedging {
   }
 
   #isSilent({ connection }: Endpoint, nowMs: number): boolean {
-    return connection.silentMs(nowMs) >= this.#options.afterMs
+    return connection.silentMs(nowMs) >= this.#afterMs
   }
 
   #mayHedge({ command, token }: Call, nowMs: number): boolean {
-    const { counters, lateDeletes } = this.#options
+    const { counters, lateDeletes } = this.#parts
     if (command.type !== 'get' || !this.#budget.allows(counters.requests)) return false
     return !lateDeletes.precedes(command) && !this.writes.blocks(token, nowMs)
   }
 
   /** Returns the first replica of a call's key that responds and supports hedged reads. */
   #replicaOf({ token }: Call, nowMs: number): Endpoint | undefined {
-    const { fleet } = this.#options
+    const { fleet } = this.#parts
     if (fleet.gateway !== undefined) return undefined
     for (const name of fleet.routes?.ring.owners(token).slice(1) ?? []) {
       const endpoint = fleet.node(name)
@@ -106,12 +97,11 @@ export class Hedging {
   }
 
   #send(call: Call, replica: Endpoint, { isPaid, route }: Pick<HedgeOptions, 'isPaid' | 'route'>): void {
-    const { counters } = this.#options
+    const { counters } = this.#parts
     counters.hedgedReads++
     replica.requests++
     if (isPaid) this.#budget.spend()
-    call.hedge = new Hedge(call, replica, { isPaid, route, counters, budget: this.#budget })
-    replica.connection.submit(call.hedge)
+    call.hedgeWith(new Hedge(call, replica, { isPaid, route, counters, budget: this.#budget }))
   }
 }
 

@@ -136,11 +136,6 @@ export class KeyCapacity {
   }
 }
 
-/** Returns how long a node must have been silent before that counts against it. */
-export function responseMsOf(timeoutMs: number, capacity: KeyCapacity | undefined): number {
-  return Math.min(timeoutMs, Math.max(timeoutMs / 2, 2 * (capacity?.roundTripMs ?? 0)))
-}
-
 /** Returns the time until a call's deadline, or 0 if that has passed. */
 function remainingMsOf({ sentMs, leftMs }: PacedCall, nowMs: number): number {
   return Math.max(0, leftMs - (nowMs - sentMs))

@@ -3,7 +3,7 @@
  *
  * If a client pipelines the writes A and B, a node can execute B although A has failed and must be retried. The client
  * therefore pipelines only writes for which that is harmless. Any other write waits in the key's queue (key-queue.ts),
- * and the calls that have waited travel together as a batch (batch-call.ts), whatever their kinds.
+ * and the calls that have waited travel together as a key batch (key-batch.ts), whatever their kinds.
  *
  *       plain sets and deletes        A is not retried, and counts as overwritten by B
  *       increments, equal touches     A is retried, because the two commute
@@ -46,7 +46,7 @@ export interface WaitingCall {
 
 /** The fields of a call that `KeyOrder` reads and maintains. */
 export interface OrderedCall {
-  /** The position of this call in the order in which the client started its calls. */
+  /** The position among the client's calls. A key batch has the number of its first member, and precedes that. */
   readonly number: number
   readonly command: Command
   /**
@@ -56,7 +56,8 @@ export interface OrderedCall {
   previous: this | undefined
   next: this | undefined
   /** The outcome of a later set or delete of the same key, which was executed while this one was still in flight. */
-  overwrittenBy: Outcome | undefined
+  readonly overwrittenBy: Outcome | undefined
+  overwrite(later: Outcome): void
 }
 
 /**
@@ -70,7 +71,7 @@ export class KeyOrder<C extends OrderedCall> {
     const list = token % listCount
     let previous = this.#lasts[list]
     let next: C | undefined
-    while (previous !== undefined && previous.number > call.number) {
+    while (previous !== undefined && previous.number >= call.number) {
       next = previous
       previous = previous.previous
     }
@@ -206,6 +207,10 @@ export function batchedBytesOf({ command, mayJoinBatch }: WaitingCall): number {
   return bytes + Buffer.byteLength(command.value) + command.contentType.length + (command.tags?.length ?? 0)
 }
 
+export function versionOf(outcome: Outcome): number | undefined {
+  return 'version' in outcome ? outcome.version : undefined
+}
+
 export function isBatch(command: Command): boolean {
   return command.type === 'set' && command.isBatch === true
 }
@@ -263,7 +268,7 @@ function writeBefore({ command, previous }: OrderedCall): OrderedCall | undefine
 function markOverwritten(call: OrderedCall, outcome: Outcome): void {
   // If a write is marked already, so are all earlier ones. Stopping there avoids walking the whole list of a hot key.
   for (let other = writeBefore(call); other !== undefined && !other.overwrittenBy; other = writeBefore(other))
-    other.overwrittenBy = outcome
+    other.overwrite(outcome)
 }
 
 function hasSameKey(a: Command, b: Command): boolean {

@@ -126,7 +126,7 @@ export class KeyQueue<C extends QueuedCall> {
   /** Moves a call that was added with `enter()` to the waiting list, and resolves when the call may proceed. */
   wait(call: C): Promise<WaitResult> {
     return new Promise((resolve) => {
-      const before = this.#waiting.findLastIndex((other) => other.call.number < call.number)
+      const before = this.#waiting.findLastIndex((other) => other.call.number <= call.number)
       this.#waiting.splice(before + 1, 0, { call, resolve })
       this.#removeInFlight(call)
       this.#advance(undefined)

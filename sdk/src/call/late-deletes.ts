@@ -32,7 +32,7 @@ export interface LateDelete {
   readonly state: 'waiting' | 'done' | 'lost'
 }
 
-/** A failed delete, with the position of its call in the order in which the client started its calls. */
+/** A failed delete. It follows the client's calls up to this number, and precedes the later ones. */
 export interface FailedDelete {
   readonly command: DeleteCommand
   readonly number: number

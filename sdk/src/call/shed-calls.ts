@@ -8,7 +8,7 @@ import { readLagAdvice } from '../transport/read-lag.ts'
 
 interface ShedCall {
   readonly isCancelled: boolean
-  readonly mayHaveRun: boolean
+  readonly isInDoubt: boolean
   end(error: RingholdError): void
 }
 
@@ -27,7 +27,7 @@ export function shedCall(call: ShedCall, node: string, isLagging: boolean): void
   soon(() => {
     callsByNode.delete(node)
     const error = isLagging ? busyProcessError(node) : busyNodeError(node)
-    for (const each of calls) if (!each.isCancelled) each.end(each.mayHaveRun ? withUnknownOutcome(error) : error)
+    for (const each of calls) if (!each.isCancelled) each.end(each.isInDoubt ? withUnknownOutcome(error) : error)
   })
 }
 

@@ -10,8 +10,9 @@
  * the same key share one load (singleflight.ts), which load.ts runs. If the fleet is unreachable, the value is loaded
  * and returned without being stored.
  */
-import { runAll } from '../call/batch.ts'
+
 import { Task } from '../call/deadlocks.ts'
+import { runAll } from '../call/multi-key-call.ts'
 import type { ResultDecoder } from '../call/result-decoder.ts'
 import { type CacheSettings, type CallOptions, checkNames, checkTimeoutMs, givenSettings } from '../call-options.ts'
 import { copyOfEncoded, type Encoded, jsonType, lacksCodecFor } from '../codecs/codec.ts'

@@ -8,7 +8,7 @@
  * lease, so with those nodes the other clients do not store their values.
  */
 
-import { runAll } from '../call/batch.ts'
+import { runAll } from '../call/multi-key-call.ts'
 import type { Engine } from '../engine.ts'
 import {
   type Condition,

@@ -13,8 +13,9 @@
  * The path of a quick load builds its arrays in loops. `map` returns another kind of array once V8 has optimized its
  * caller, so every function further down the path would be compiled again.
  */
-import { batchInFlightMax, runAll } from '../call/batch.ts'
+
 import { Task } from '../call/deadlocks.ts'
+import { multiKeyInFlightMax, runAll } from '../call/multi-key-call.ts'
 import type { CallSettings } from '../call-options.ts'
 import { type Codec, checkSize, copyOfEncoded, type Encoded, encode, jsonType } from '../codecs/codec.ts'
 import { checkAwaited } from '../codecs/json.ts'
@@ -178,9 +179,9 @@ async function leaseAndLoad(request: LoadRequest, loads: readonly Load[], renewa
     const waiting = open.filter(needsLease)
     const sentMs = engine.runtime.now()
     if (sentMs >= request.untilMs) for (const { lease } of waiting) lease.stopWaiting()
-    // Only the first `batchInFlightMax` lease requests may wait at the node for another client's lease. Later requests
-    // are sent only after those have ended, so their waits would add up.
-    const commands = waiting.map(({ lease }, at) => lease.request(loadMs, mayWait && at < batchInFlightMax))
+    // Only the first `multiKeyInFlightMax` lease requests may wait at the node for another client's lease. Later
+    // requests are sent only after those have ended, so their waits would add up.
+    const commands = waiting.map(({ lease }, at) => lease.request(loadMs, mayWait && at < multiKeyInFlightMax))
     const refused = new Set<Load>()
     let isAnyHeld = false
     await sendLeases(engine, commands, timeoutMs, (reply, at) => {

@@ -7,7 +7,7 @@
  * first message (Go-Back-N). Messages also go to a new connection only after the previous one has answered all of its
  * own, or has closed.
  */
-import { Admission } from '../call/call.ts'
+import { InFlightLimit } from '../call/in-flight-limit.ts'
 import type { CallSettings } from '../call-options.ts'
 import type { Encoded } from '../codecs/codec.ts'
 import type { Settings } from '../options.ts'
@@ -36,7 +36,7 @@ export interface PublisherHost {
 
 export class Publisher {
   /** Counts a message until the node has answered, even after a timeout, because it may still be in a socket's buffer. */
-  readonly admission: Admission
+  readonly limit: InFlightLimit
   readonly host: PublisherHost
   published = 0
   /** The latest refusal on the current connection, until the queue is empty. */
@@ -56,21 +56,21 @@ export class Publisher {
 
   constructor(host: PublisherHost, { inFlightMax, inFlightBytesMax }: Settings) {
     this.host = host
-    this.admission = new Admission(host.runtime, inFlightMax + queuedMessagesMax, inFlightBytesMax)
+    this.limit = new InFlightLimit(host.runtime, inFlightMax + queuedMessagesMax, inFlightBytesMax)
     this.#inFlightMax = inFlightMax
     this.#window = inFlightMax
   }
 
   /** Whether there are messages that are not in flight. */
   get isWaiting(): boolean {
-    return this.admission.calls > this.#inFlight
+    return this.limit.calls > this.#inFlight
   }
 
   publish(channel: string, encoded: Encoded, settings: CallSettings): Promise<number> {
     return new Promise((resolve, reject) => {
       settings.signal?.throwIfAborted()
       const publish = new Publish(this, channel, encoded, settings, resolve, reject)
-      if (!this.admission.hasCapacityFor(publish.bytes)) return publish.fail(this.admission.refusal())
+      if (!this.limit.hasCapacityFor(publish.bytes)) return publish.fail(this.limit.refusal())
       this.#append(publish)
       publish.begin()
       this.resume()
@@ -117,7 +117,7 @@ export class Publisher {
     if (this.#first === undefined) this.refusal = undefined
     publish.ahead = undefined
     publish.behind = undefined
-    this.admission.leave(publish.bytes)
+    this.limit.leave(publish.bytes)
   }
 
   /** For a message: handles the node's reply, or the loss of the connection. */
@@ -179,7 +179,7 @@ export class Publisher {
   }
 
   #append(publish: Publish): void {
-    this.admission.enter(publish.bytes)
+    this.limit.enter(publish.bytes)
     publish.ahead = this.#last
     if (this.#last === undefined) this.#first = publish
     else this.#last.behind = publish

@@ -47,11 +47,10 @@ export interface Attempt {
   readonly sequence: number
   readonly sentMs: number
   readonly leftMs: number
-  /**
-   * When the first attempt that may have been executed was submitted, if there was one. A transport sets it if it sends
-   * such an attempt again by itself.
-   */
-  inDoubtSinceMs?: number | undefined
+  /** When the first attempt that may have been executed was submitted, if there was one. */
+  readonly inDoubtSinceMs?: number | undefined
+  /** Records that the latest attempt may have been executed. A transport calls it if it retries one by itself. */
+  mayHaveRun?(): void
   /** Whether the attempt was cancelled. A transport then skips it, or discards its response. */
   isCancelled: boolean
   /** The POST request that carries this attempt, if any. It is notified when the attempt is cancelled. */

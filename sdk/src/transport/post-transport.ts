@@ -174,7 +174,7 @@ export class PostTransport implements Transport {
     for (const attempt of attempts) {
       attempt.id = 0
       attempt.carrier = undefined
-      if (mayHaveRun) attempt.inDoubtSinceMs ??= attempt.sentMs
+      if (mayHaveRun) attempt.mayHaveRun?.()
     }
     this.#queue = [...attempts, ...this.#queue]
     return true

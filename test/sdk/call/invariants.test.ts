@@ -1,6 +1,8 @@
 /** Breaks the invariants of calls on purpose. Each breach must be reported, and must neither throw nor lose a call. */
 import { type Test, test } from 'tap'
-import { Admission, Call } from '#sdk/call/call.js'
+import type { Call } from '#sdk/call/call.js'
+import { Delivery, mayFollow, type Phase } from '#sdk/call/delivery.js'
+import { InFlightLimit } from '#sdk/call/in-flight-limit.js'
 // The entry point is a bundle, whose client has its own copy of `Call`.
 import { Ringhold } from '#sdk/client.js'
 import type { Endpoint } from '#sdk/fleet/fleet.js'
@@ -23,21 +25,35 @@ async function watchedClient(t: Test) {
   const client = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: patienceMs })
   t.teardown(() => client.destroy())
   const sent: Call[] = []
-  const { send } = Call.prototype
-  t.capture(Call.prototype, 'send', function (this: Call, endpoint: Endpoint, isDirect?: boolean) {
+  const { send } = Delivery.prototype
+  t.capture(Delivery.prototype, 'send', function (this: Call, ...args: Parameters<typeof send>) {
     sent.push(this)
-    send.call(this, endpoint, isDirect)
+    send.call(this, ...args)
   })
   const warnings = t.capture(process, 'emitWarning')
   return { client, node: fleet.owner('a'), warnings, lastCall: () => sent.at(-1) as Call }
 }
 
+test('a call takes only the steps of its diagram', async (t) => {
+  const steps: Record<Phase, Phase[]> = {
+    new: ['routing', 'ended'],
+    routing: ['backing-off', 'queued', 'sent', 'ended'],
+    'backing-off': ['routing', 'ended'],
+    queued: ['routing', 'batched', 'sent', 'ended'],
+    batched: ['queued', 'ended'],
+    sent: ['routing', 'ended'],
+    ended: [],
+  }
+  const phases = Object.keys(steps) as Phase[]
+  t.strictSame(Object.fromEntries(phases.map((from) => [from, phases.filter((to) => mayFollow(from, to))])), steps)
+})
+
 const stepsAfterTheEnd: readonly (readonly [step: string, run: (call: Call) => void, invariant: string])[] = [
-  ['end', (call) => call.end(new Error('again')), 'a call ends once'],
-  ['complete', (call) => call.complete({ type: 'miss' }), 'a call ends once'],
+  ['end', (call) => call.end(new Error('again')), 'no call goes from ended to ended'],
+  ['complete', (call) => call.complete({ type: 'miss' }), 'no call goes from ended to ended'],
   ['succeed', (call) => call.succeed({ type: 'miss' }), 'only an attempt in flight has a result'],
   ['fail', (call) => call.fail(lost), 'only an attempt in flight has a result'],
-  ['send', (call) => call.send(call.endpoint as Endpoint), 'only a running call without an attempt in flight is sent'],
+  ['send', (call) => call.send(call.endpoint as Endpoint), 'no call goes from ended to sent'],
 ]
 
 for (const [step, run, invariant] of stepsAfterTheEnd) {
@@ -64,7 +80,7 @@ test('a call that is begun or sent twice still gets its one result', async (t) =
     )
     call.send(call.endpoint as Endpoint)
   })
-  t.strictSame(broken, ['a call begins once', 'only a running call without an attempt in flight is sent'])
+  t.strictSame(broken, ['a call begins once', 'no call goes from sent to sent'])
   t.match(rejections, [{ code: 'RINGHOLD_INTERNAL' }])
   t.match(await stored, { stored: true })
   t.match(client.stats(), { requests: 1, inFlight: 0, inFlightBytes: 0 })
@@ -75,7 +91,7 @@ test('a call whose result is ignored ends at its deadline', async (t) => {
   node.onCommand = silent
   const read = client.get('a', { timeoutMs: 50 })
   const call = lastCall()
-  call.endpoint = undefined
+  call.moveTo('routing')
   t.strictSame(await brokenInvariantsOf(() => call.fail(lost)), ['only an attempt in flight has a result'])
   await t.rejects(read, { code: 'RINGHOLD_TIMEOUT' })
 })
@@ -89,8 +105,13 @@ test('a failed assertion is an error event and a warning, until the client is cl
   const call = lastCall()
   await brokenInvariantsOf(() => [call.end(undefined), call.end(undefined)])
   await until(() => errors.length > 0, 'the error is emitted')
-  t.match(errors, [{ code: 'RINGHOLD_INTERNAL', message: /assertion failed: expected that a call ends once/ }])
-  t.match(warnings.calls.at(-1)?.args, [/a call ends once/, { type: 'RingholdWarning', code: 'RINGHOLD_INTERNAL' }])
+  t.match(errors, [
+    { code: 'RINGHOLD_INTERNAL', message: /assertion failed: expected that no call goes from ended to ended/ },
+  ])
+  t.match(warnings.calls.at(-1)?.args, [
+    /no call goes from ended to ended/,
+    { type: 'RingholdWarning', code: 'RINGHOLD_INTERNAL' },
+  ])
   t.equal(selfChecks.listeners.size, listeners + 1)
   await client.close()
   t.equal(selfChecks.listeners.size, listeners)
@@ -99,11 +120,11 @@ test('a failed assertion is an error event and a warning, until the client is cl
 test('releasing other capacity than was reserved is reported, and the counts recover', async (t) => {
   t.capture(process, 'emitWarning')
   for (const releases of [[10, 0], [4], [11]]) {
-    const admission = new Admission(systemRuntime, 1, 10)
-    admission.enter(10)
-    const broken = await brokenInvariantsOf(() => releases.map((bytes) => admission.leave(bytes)))
+    const inFlight = new InFlightLimit(systemRuntime, 1, 10)
+    inFlight.enter(10)
+    const broken = await brokenInvariantsOf(() => releases.map((bytes) => inFlight.leave(bytes)))
     t.strictSame(broken, ['calls release exactly the capacity that they have reserved'])
-    t.strictSame([admission.calls, admission.bytes], [0, 0])
+    t.strictSame([inFlight.calls, inFlight.bytes], [0, 0])
   }
 })
 

@@ -175,11 +175,14 @@ test('writes whose batch was reset have an unknown outcome, and are repeated onl
     const connection = connectionTo(t, proxy, { transport: 'post' })
     const results: string[] = []
     const ends = { succeed: () => results.push('outcome'), fail: ({ type }: { type: string }) => results.push(type) }
-    const writes = Array.from({ length: 8 }, (_, key) => writeOf(`${key}`.repeat(400), ends))
+    const inDoubt = new Set<number>()
+    const writes = Array.from({ length: 8 }, (_, key) =>
+      writeOf(`${key}`.repeat(400), { ...ends, mayHaveRun: () => inDoubt.add(key) }),
+    )
     for (const write of writes) connection.submit(write)
     await until(() => results.length === 8, 'the results')
     t.strictSame(results, Array(8).fill(knows === 0 ? 'lost' : 'outcome'))
-    if (knows !== 0) t.ok(writes.every(({ inDoubtSinceMs }) => inDoubtSinceMs !== undefined))
+    if (knows !== 0) t.equal(inDoubt.size, writes.length)
   }
 })
 

@@ -1,5 +1,5 @@
 /**
- * The call that carries a key's waiting calls, its members, as one key batch (protocol/key-batch.ts). It takes their
+ * The delivery that carries a key's waiting calls, its members, as one key batch (protocol/key-batch.ts). It takes their
  * place in the key's queue, and is routed and retried like any other write.
  *
  * The members keep their own deadlines and signals, and the batch ends with the last of them. Each attempt leaves out
@@ -17,7 +17,8 @@ import {
   type SetCommand,
 } from '../protocol/index.ts'
 import { cancel } from '../transport/attempt.ts'
-import { Call, type CallDependencies } from './call.ts'
+import type { Call } from './call.ts'
+import { Delivery, type DeliveryParts } from './delivery.ts'
 import { isWrite, runLengthOf } from './key-order.ts'
 
 /**
@@ -28,36 +29,28 @@ const leftShareMin = 1 / 20
 
 type BatchCommand = { -readonly [Field in keyof SetCommand]: SetCommand[Field] }
 
-export class BatchCall extends Call {
+export class KeyBatch extends Delivery {
   declare readonly command: BatchCommand
-  readonly #dependencies: CallDependencies
+  readonly mayJoinBatch = false
+  readonly sender: Delivery = this
   readonly #members: readonly Call[]
   /** The number of members that have not ended. */
   #running: number
   #leftMs = 0
   #isEncoded = false
   #hasTimeouts = false
-  #isEnding = false
 
-  constructor(members: readonly Call[]) {
+  constructor(parts: DeliveryParts, members: readonly Call[]) {
     const first = members[0] as Call
     const { cache, key } = first.command
-    const dependencies = Call.dependenciesOf(first)
     // A write may wait for more replicas than it has asked for.
     const ack = members.some(({ command }) => isWrite(command) && ackOf(command) === 'all') ? undefined : 'one'
-    super(dependencies, { type: 'set', cache, key, value: '', contentType: '', ack, isBatch: true }, () => undefined)
-    this.#dependencies = dependencies
+    super(parts, { type: 'set', cache, key, value: '', contentType: '', ack, isBatch: true })
     this.#members = members
     this.#running = members.length
-    // The batch comes before all of its members, so the retry of a member's failed delete waits for it.
-    this.number = first.number - 0.5
-    this.token = dependencies.fleet.tokenOf(key)
-    this.queue = first.queue
     const failOpen = members.every(({ settings }) => settings.failOpen)
-    this.settings = { timeoutMs: first.settings.timeoutMs, signal: undefined, failOpen }
-    for (const member of members) member.batch = this
-    dependencies.order.add(this, this.token)
-    this.beginUnadmitted()
+    this.start({ timeoutMs: first.settings.timeoutMs, signal: undefined, failOpen }, first.number)
+    for (const member of members) member.joinBatch(this)
   }
 
   override get leftMs(): number {
@@ -65,13 +58,8 @@ export class BatchCall extends Call {
   }
 
   /** The members that have not ended. */
-  override get carried(): Call[] {
-    return this.#members.filter(({ batch }) => batch === this)
-  }
-
-  override send(endpoint: Endpoint, isDirect?: boolean): void {
-    this.#encode()
-    super.send(endpoint, isDirect)
+  get carried(): Call[] {
+    return this.#members.filter(({ hasEnded }) => !hasEnded)
   }
 
   override withdraw(): boolean {
@@ -79,25 +67,18 @@ export class BatchCall extends Call {
     return super.withdraw()
   }
 
-  /** Gives a member that times out the state of the batch's attempt, from which its error is built. */
-  explainTimeout(member: Call): void {
+  memberTimedOut(): void {
     this.#hasTimeouts = true
-    if (this.#isEnding) return
-    member.endpoint = this.endpoint
-    member.lastError = this.lastError
-    if (this.id !== 0 || this.mayHaveRun) member.inDoubtSinceMs = this.sentMs
   }
 
-  /** Removes a member that has ended. */
-  left(member: Call): void {
-    member.batch = undefined
+  memberEnded(): void {
     this.#isEncoded = false
-    if (--this.#running > 0 || this.#isEnding) return
+    if (--this.#running > 0 || this.hasEnded) return
     cancel(this)
-    super.end(undefined)
+    this.end(undefined)
   }
 
-  override complete(outcome: Outcome): void {
+  complete(outcome: Outcome): void {
     let answers: ReturnType<typeof readKeyBatchResult>
     try {
       answers = readKeyBatchResult(outcome)
@@ -105,58 +86,56 @@ export class BatchCall extends Call {
       this.end(error)
       return
     }
-    this.#isEnding = true
+    if (!this.become('ended')) return
     const members = this.#members
-    const isShort = members.slice(answers.length).some(({ batch }) => batch === this)
+    const isShort = members.slice(answers.length).some(({ hasEnded }) => !hasEnded)
     // Large replies or a rate limit can make a batch slower than pipelining.
     const isUseless = isShort && answers.length < runLengthOf(members)
     this.queue?.capacity.batchEnded(isShort ? answers.length : undefined)
     for (const [id, member] of members.entries()) {
       const answer = answers[id]
-      member.routes = this.routes
-      if (member.batch !== this) {
+      member.leaveBatch(isUseless)
+      if (member.hasEnded) {
         if (member.isRetriedLate && answer !== undefined)
-          this.#dependencies.lateDeletes.overwritten(member.command, member.number + 1)
-      } else if (id >= answers.length) this.#giveBack(member, isUseless)
+          this.parts.lateDeletes.overwritten(member.command, member.number + 1)
+      } else if (id >= answers.length) void this.parts.recovery.sendInOrder(member)
       else if (answer === undefined) member.expire()
       else if (answer instanceof RingholdError) member.end(answer)
       else member.complete(answer)
     }
-    super.complete(outcome)
+    this.#release(this.endpoint)
   }
 
   /**
    * Ends the batch with an error. If it was refused as a whole, for example by a coordinator of version 0.5.0, its
    * members are sent without a batch. So are its reads in any case.
    */
-  override end(error: unknown, refusedBy?: Endpoint): void {
-    this.#isEnding = true
-    const isRefused = error instanceof RingholdError && !error.retryable && error.executed === 'no' && !this.mayHaveRun
+  end(error: unknown, refusedBy?: Endpoint): void {
+    if (!this.become('ended')) return
+    const isRefused = error instanceof RingholdError && !error.retryable && error.executed === 'no' && !this.isInDoubt
     if (isRefused) this.queue?.capacity.batchEnded(0)
     for (const member of this.#members) {
-      if (member.batch !== this) continue
-      if (isRefused || !isWrite(member.command)) this.#giveBack(member, true)
+      if (member.hasEnded) continue
+      member.leaveBatch(true)
+      if (isRefused || !isWrite(member.command)) void this.parts.recovery.sendInOrder(member)
       else member.end(error)
     }
-    super.end(error, refusedBy)
+    this.#release(refusedBy)
   }
 
-  protected override release(answeredBy: Endpoint | undefined): void {
-    this.#dependencies.order.remove(this, undefined)
-    this.#dependencies.recovery.leave(this, answeredBy)
+  protected override submit(endpoint: Endpoint): void {
+    this.#encode()
+    super.submit(endpoint)
   }
 
-  protected override rejectWith(): void {}
-
-  #giveBack(member: Call, avoidsBatches: boolean): void {
-    member.batch = undefined
-    member.avoidsBatches = avoidsBatches
-    void this.#dependencies.recovery.requeue(member)
+  #release(answeredBy: Endpoint | undefined): void {
+    this.parts.scheduler.ended(this, undefined)
+    this.parts.scheduler.advance(this, answeredBy)
   }
 
   #encode(): void {
     const running = this.carried
-    for (const member of running) member.sentMs = this.sentMs
+    for (const member of running) member.followSender()
     const hasTime = ({ leftMs, settings }: Call) => leftMs >= leftShareMin * settings.timeoutMs
     const sent = new Set(this.#hasTimeouts && running.some(hasTime) ? running.filter(hasTime) : running)
     this.#leftMs = Math.min(...Array.from(sent, ({ leftMs }) => leftMs))

@@ -1,12 +1,11 @@
 /**
- * Multi-key calls such as `getMany` and `setMany`. Each key becomes a separate call, which goes directly to the key's
- * owner and is retried independently. Commands for the same node that start in one event-loop iteration share a socket
- * write. If a batch writes the same key several times, only the last write is sent, and its result is returned for all
- * of them.
+ * Runs a multi-key call such as `getMany` as one job. Each key becomes a separate call, which goes directly to the
+ * key's owner and is retried independently. Commands for the same node that start in one event-loop iteration share a
+ * socket write. If a job writes a key several times, only the last write is sent, and its result stands for all.
  *
- * Each command's timeout starts when the batch starts that command, so a batch of any size succeeds while the nodes
- * keep answering. Once a command has timed out, the batch gives up on the commands that had to wait for capacity.
- * Otherwise a silent node would delay the call by one timeout for every `batchInFlightMax` keys.
+ * Each command's timeout starts when the job starts that command, so a job of any size succeeds while the nodes
+ * keep answering. Once a command has timed out, the job gives up on the commands that had to wait for capacity.
+ * Otherwise a silent node would delay the call by one timeout for every `multiKeyInFlightMax` keys.
  */
 import type { CallSettings, ManyOptions } from '../call-options.ts'
 import type { Engine } from '../engine.ts'
@@ -14,28 +13,28 @@ import { type Command, type OutcomeOf, RingholdError, withUnknownOutcome } from 
 import { soon } from '../time/timers.ts'
 import { isTraced, traced, traceFailure } from '../tracing/channels.ts'
 import { cancel } from '../transport/attempt.ts'
-import type { WaitingBatch, WaitingCommand } from './backlog.ts'
-import { Call, type CallDependencies } from './call.ts'
+import type { WaitingCommand, WaitingJob } from './backlog.ts'
+import { Call, type CallParts } from './call.ts'
 import type { ResultDecoder } from './result-decoder.ts'
 
-/** How long a batch waits before checking again when other calls have used up the client's in-flight limit. */
+/** How long a job waits before checking again when other calls have used up the client's in-flight limit. */
 const capacityPollMs = 10
 
-/** Maximum number of commands that one batch has in flight. */
-export const batchInFlightMax = 1_000
-/** Maximum total size of the values that one batch has in flight, in bytes. */
-const batchInFlightBytesMax = 4_194_304
+/** Maximum number of commands that one job has in flight. */
+export const multiKeyInFlightMax = 1_000
+/** Maximum total size of the values that one job has in flight, in bytes. */
+const multiKeyInFlightBytesMax = 4_194_304
 
 /**
- * The results of a batch. `values` has one element per command, in the same order, which is undefined if the command
+ * The results of a job. `values` has one element per command, in the same order, which is undefined if the command
  * failed.
  */
-export interface BatchResult<R> {
+export interface MultiKeyResult<R> {
   readonly values: (R | undefined)[]
   readonly failures: Map<string, RingholdError>
 }
 
-export interface BatchOptions<C extends Command, R> extends ManyOptions {
+export interface MultiKeyOptions<C extends Command, R> extends ManyOptions {
   readonly settings: CallSettings
   /** Per-command overrides of `settings`. */
   readonly ownSettings?: ReadonlyMap<C, CallSettings> | undefined
@@ -45,23 +44,23 @@ export interface BatchOptions<C extends Command, R> extends ManyOptions {
 }
 
 /**
- * Executes a batch of commands and collects the failures by key. Rejects only if the whole call is aborted or the
+ * Executes the commands of a multi-key call and collects the failures by key. Rejects only if the whole call is aborted or the
  * client is closed.
  */
 export async function executeMany<C extends Command, R>(
-  dependencies: CallDependencies,
+  parts: CallParts,
   commands: readonly C[],
-  options: BatchOptions<C, R>,
-): Promise<BatchResult<R>> {
+  options: MultiKeyOptions<C, R>,
+): Promise<MultiKeyResult<R>> {
   const sent = commands[0]?.type === 'get' ? commands : lastOfEachKey(commands)
-  const batch = new Batch(dependencies, sent, options)
-  await batch.run()
-  const { values, failures } = batch
+  const job = new MultiKeyCall(parts, sent, options)
+  await job.run()
+  const { values, failures } = job
   const [failure] = failures.values()
   if (failure !== undefined) {
     const failsOpen = options.settings.failOpen && [...failures.values()].every(({ retryable }) => retryable)
     traceFailure(sent[0] as C, failure, failsOpen)
-    await dependencies.availability.yieldIfDue()
+    await parts.availability.yieldIfDue()
   }
   if (sent.length === commands.length) return { values, failures }
   const valueOfKey = new Map(sent.map(({ key }, index) => [key, values[index]]))
@@ -113,12 +112,12 @@ function isPastDeadline(error: unknown): error is RingholdError {
   )
 }
 
-class Batch<C extends Command, R> implements WaitingBatch {
+class MultiKeyCall<C extends Command, R> implements WaitingJob {
   readonly failures = new Map<string, RingholdError>()
   readonly #calls: readonly Call<C, R>[]
-  readonly #dependencies: CallDependencies
+  readonly #parts: CallParts
   readonly #settings: CallSettings
-  readonly #ownSettings: BatchOptions<C, R>['ownSettings']
+  readonly #ownSettings: MultiKeyOptions<C, R>['ownSettings']
   /** The index of the next call to start. */
   #next = 0
   /** The number of started calls, including those that were started early to keep a key's commands in order. */
@@ -127,12 +126,12 @@ class Batch<C extends Command, R> implements WaitingBatch {
   #bytesInFlight = 0
   readonly #onProgress: ManyOptions['onProgress']
   readonly #doneBefore: number
-  /** Whether the in-flight limits have made the batch wait. */
+  /** Whether the in-flight limits have made the job wait. */
   #hasWaited = false
-  /** The calls in flight that were started after the batch first had to wait. */
+  /** The calls in flight that were started after the job first had to wait. */
   readonly #delayedCalls = new Set<Call<C, R>>()
   /**
-   * An already aborted signal, which exists once the batch has timed out. The remaining commands are started with it,
+   * An already aborted signal, which exists once the job has timed out. The remaining commands are started with it,
    * so they fail at once.
    */
   #timedOut: AbortSignal | undefined
@@ -145,7 +144,7 @@ class Batch<C extends Command, R> implements WaitingBatch {
     if (error instanceof RingholdError && error.code !== 'RINGHOLD_CLOSED') this.failures.set(call.command.key, error)
     else {
       this.#hasEnded = true
-      this.#dependencies.backlog.delete(this)
+      this.#parts.backlog.delete(this)
       this.#reject(error)
     }
     this.#delayedCalls.delete(call)
@@ -154,16 +153,16 @@ class Batch<C extends Command, R> implements WaitingBatch {
   }
 
   constructor(
-    dependencies: CallDependencies,
+    parts: CallParts,
     commands: readonly C[],
-    { settings, ownSettings, read, onProgress, doneBefore = 0 }: BatchOptions<C, R>,
+    { settings, ownSettings, read, onProgress, doneBefore = 0 }: MultiKeyOptions<C, R>,
   ) {
-    this.#dependencies = dependencies
+    this.#parts = parts
     this.#settings = settings
     this.#ownSettings = ownSettings
     this.#onProgress = onProgress
     this.#doneBefore = doneBefore
-    this.#calls = commands.map((command) => new Call(dependencies, command, read))
+    this.#calls = commands.map((command) => new Call(parts, command, read))
   }
 
   get values(): (R | undefined)[] {
@@ -180,23 +179,24 @@ class Batch<C extends Command, R> implements WaitingBatch {
   }
 
   /**
-   * Starts as many calls as the in-flight limits allow. It runs again whenever one of the batch's calls ends, and polls
-   * if the batch has none in flight.
+   * Starts as many calls as the in-flight limits allow. It runs again whenever one of the job's calls ends, and polls
+   * if the job has none in flight.
    */
   async #begin(): Promise<void> {
     if (this.#isBeginning) return
     this.#isBeginning = true
-    const { admission, backlog } = this.#dependencies
+    const { inFlight, backlog } = this.#parts
     while (this.#next < this.#calls.length && !this.#hasEnded) {
       const call = this.#calls[this.#next] as Call<C, R>
-      if (call.number !== 0) {
+      if (call.phase !== 'new') {
         this.#next++
         continue
       }
       const settings = this.#settingsOf(call)
-      const isFull = this.#inFlight >= batchInFlightMax || this.#bytesInFlight + call.bytes > batchInFlightBytesMax
+      const isFull =
+        this.#inFlight >= multiKeyInFlightMax || this.#bytesInFlight + call.bytes > multiKeyInFlightBytesMax
       // A call with an aborted signal fails at once, so it needs no capacity.
-      if (settings.signal?.aborted || ((!isFull || this.#inFlight === 0) && admission.hasCapacityFor(call.bytes))) {
+      if (settings.signal?.aborted || ((!isFull || this.#inFlight === 0) && inFlight.hasCapacityFor(call.bytes))) {
         backlog.startBefore(call.command, this)
         this.#next++
         this.#start(call, settings)
@@ -216,7 +216,7 @@ class Batch<C extends Command, R> implements WaitingBatch {
     return this.#calls.slice(this.#next).map((call) => ({
       command: call.command,
       start: () => {
-        if (call.number === 0) this.#start(call, this.#settingsOf(call))
+        if (call.phase === 'new') this.#start(call, this.#settingsOf(call))
       },
     }))
   }
@@ -235,24 +235,24 @@ class Batch<C extends Command, R> implements WaitingBatch {
     return hasTimedOut ? { ...settings, signal: this.#timedOut } : settings
   }
 
-  /** Returns whether a command uses the batch's timeout. An entry of `setMany` can have its own instead. */
+  /** Returns whether a command uses the job's timeout. An entry of `setMany` can have its own instead. */
   #sharesTimeout({ timeoutMs }: CallSettings): boolean {
     return timeoutMs === this.#settings.timeoutMs
   }
 
   /**
-   * Waits until the client's other calls leave room for this one. The batch times out if none of those calls succeeds
+   * Waits until the client's other calls leave room for this one. The job times out if none of those calls succeeds
    * for as long as its timeout.
    */
   async #waitForCapacity(call: Call<C, R>, { signal }: CallSettings): Promise<void> {
-    const { runtime, admission, counters } = this.#dependencies
-    const successesNow = () => counters.requests - counters.failures - admission.calls
+    const { runtime, inFlight, counters } = this.#parts
+    const successesNow = () => counters.requests - counters.failures - inFlight.calls
     let successes = successesNow()
     let stuckMs = 0
-    while (!admission.hasCapacityFor(call.bytes) && !signal?.aborted) {
+    while (!inFlight.hasCapacityFor(call.bytes) && !signal?.aborted) {
       const beforeMs = runtime.now()
-      await admission.whenIdle(capacityPollMs)
-      // Cap the time that one poll adds, so that a stall of this process does not use up the batch's timeout.
+      await inFlight.whenIdle(capacityPollMs)
+      // Cap the time that one poll adds, so that a stall of this process does not use up the job's timeout.
       stuckMs += Math.min(runtime.now() - beforeMs, 5 * capacityPollMs)
       if (successes !== successesNow()) {
         successes = successesNow()
@@ -265,7 +265,7 @@ class Batch<C extends Command, R> implements WaitingBatch {
   }
 
   /**
-   * Gives up on the rest of the batch after a timeout. It fails the unstarted commands, and the commands in flight
+   * Gives up on the rest of the job after a timeout. It fails the unstarted commands, and the commands in flight
    * whose start was delayed by the in-flight limits.
    */
   #timeOut(cause?: RingholdError): void {
@@ -278,7 +278,7 @@ class Batch<C extends Command, R> implements WaitingBatch {
     const sent = withUnknownOutcome(unsent)
     this.#timedOut = AbortSignal.abort(unsent)
     for (const call of this.#delayedCalls) {
-      if (this.#sharesTimeout(call.settings)) call.end(cancel(call) || call.mayHaveRun ? sent : unsent)
+      if (this.#sharesTimeout(call.settings)) call.end(cancel(call) || call.isInDoubt ? sent : unsent)
     }
   }
 
@@ -296,7 +296,7 @@ class Batch<C extends Command, R> implements WaitingBatch {
     const onProgress = this.#onProgress
     const total = this.#doneBefore + this.#calls.length
     const done = this.#doneBefore + this.#started - this.#inFlight
-    if (onProgress !== undefined && (done % batchInFlightMax === 0 || done === total))
+    if (onProgress !== undefined && (done % multiKeyInFlightMax === 0 || done === total))
       soon(() => onProgress({ done, total }))
   }
 

@@ -1,0 +1,215 @@
+/**
+ * Keeps a client's calls on each key in order. It knows all calls in flight (key-order.ts), and gives a key a queue
+ * (key-queue.ts) while one of its calls waits or is being retried, or its coordinator has failed. It decides when a
+ * call may be sent, and recovery.ts decides where to.
+ */
+import type { Endpoint } from '../fleet/fleet.ts'
+import type { Routes } from '../fleet/router.ts'
+import { type Command, capabilities, type Outcome, type RingholdError, unpackTags } from '../protocol/index.ts'
+import { soon } from '../time/timers.ts'
+import { type AttemptFailure, cancel } from '../transport/attempt.ts'
+import { isExcused } from './blame.ts'
+import type { Delivery, DeliveryParts } from './delivery.ts'
+import { busyKeyError } from './key-capacity.ts'
+import { isOverwrite, isSlowIfPipelined, isWrite, KeyOrder, keyIdOf, mustWait, versionOf } from './key-order.ts'
+import { KeyQueue, type KnownRoute, type Waiter, type WaitResult } from './key-queue.ts'
+import { type FailedDelete, lateDeletesMax } from './late-deletes.ts'
+
+export class KeyScheduler {
+  readonly #parts: DeliveryParts
+  readonly #newBatch: (members: readonly Delivery[]) => Delivery
+  readonly #order = new KeyOrder<Delivery>()
+  readonly #queues = new Map<string, KeyQueue<Delivery>>()
+
+  constructor(parts: DeliveryParts, newBatch: (members: readonly Delivery[]) => Delivery) {
+    this.#parts = parts
+    this.#newBatch = newBatch
+  }
+
+  /** Counts a call as in flight on its key. One that began before the first topology has no ring token until later. */
+  track(call: Delivery, token = this.#parts.fleet.tokenOf(call.command.key)): void {
+    if (call.list < 0 && token >= 0 && !call.settings.skipsQueue) this.#order.add(call, token)
+  }
+
+  /** Returns all calls in flight, oldest first. */
+  all(): Delivery[] {
+    return [...this.#order.all()].reverse().sort((one, other) => one.number - other.number)
+  }
+
+  /** Returns whether a new call must wait for earlier calls on its key. */
+  holdsBack(call: Delivery): boolean {
+    if (this.#queues.size > 0 && !call.settings.skipsQueue && this.#queues.has(keyIdOf(call.command))) return true
+    if (call.previous === undefined) return false
+    if (mustWait(call)) return true
+    if (!isSlowIfPipelined(call)) return false
+    // Before the handshake, expect key batches. If the node has none, the calls are pipelined after the first replies.
+    const isUnknown = this.#parts.fleet.coordinatorOf(call.command.key)?.connection.capabilities === 0
+    return isUnknown || this.#acceptsBatches(call.command)
+  }
+
+  /** Puts a call into its key's queue, at the place of its number, and resolves when it leaves that. */
+  wait(call: Delivery, queue = this.#enter(call)): Promise<WaitResult> {
+    call.moveTo('queued')
+    return queue.wait(call)
+  }
+
+  /** Records a failed attempt. From here on, the client's other calls on the key queue behind this one. */
+  failed(call: Delivery, { type, error }: AttemptFailure): void {
+    if (call.settings.skipsQueue) return
+    const queue = this.#enter(call)
+    queue.failed(call)
+    queue.lastError = call.lastError
+    if (type === 'reply') this.replied(call, error)
+    else queue.capacity.failed(this.#parts.runtime.now())
+  }
+
+  /** Reports a node's reply to the capacity of the call's key. The call may have ended before the reply arrived. */
+  replied(call: Delivery, error: RingholdError | undefined): void {
+    const { queue } = call
+    if (queue === undefined) return
+    const nowMs = this.#parts.runtime.now()
+    if (error?.retryable && !wasSentTooLate(call, error)) queue.capacity.failed(nowMs)
+    else {
+      queue.capacity.answered(call, nowMs)
+      shed(queue, nowMs)
+    }
+  }
+
+  /** Starts to shed the writes of a key, after a call has run out of time in its queue. Returns that call's error. */
+  overflowed(call: Delivery, executed: 'no' | 'unknown'): RingholdError {
+    const queue = call.queue as KeyQueue<Delivery>
+    queue.capacity.shedUpTo(call.settings.timeoutMs)
+    shed(queue, this.#parts.runtime.now())
+    return busyKeyError('RINGHOLD_TIMEOUT', call, { executed, hasConflicts: queue.hasConflicts })
+  }
+
+  /** Forgets a call that has ended, and records what its outcome means for the other writes of its key. */
+  ended(call: Delivery, outcome: Outcome | undefined): void {
+    const { command, queue } = call
+    const { lateDeletes } = this.#parts
+    this.#order.remove(call, outcome)
+    if (outcome === undefined || !isWrite(command)) return
+    if (queue !== undefined) queue.version = versionOf(outcome) ?? 0
+    if (call.settings.skipsQueue) {
+      // The retry of a failed delete may have undone a later write whose reply was lost.
+      const skipped = this.#queues.get(keyIdOf(command))
+      if (skipped !== undefined) skipped.version = Math.max(skipped.version, versionOf(outcome) ?? 0)
+    } else if (lateDeletes.size > 0 && isOverwrite(command)) lateDeletes.overwritten(command, call.number)
+  }
+
+  /** Lets the calls behind an ended one go on. `answeredBy` is the node that sent a result or a permanent error. */
+  advance(call: Delivery, answeredBy: Endpoint | undefined): void {
+    if (answeredBy !== undefined) this.replied(call, undefined)
+    call.queue?.leave(call, answeredBy && this.#routeOf(call, answeredBy))
+  }
+
+  /** Makes new calls wait for the calls in flight on their key, which take another path and could be overtaken. */
+  pathChanged(): void {
+    for (const call of this.#order.all())
+      if (call.phase === 'sent' && !this.#queues.has(keyIdOf(call.command))) this.#enter(call)
+  }
+
+  /** Returns whether a failed delete would overtake an earlier write of its key, or undo a later one that was sent. */
+  blocks({ command, number }: FailedDelete): boolean {
+    const isInTheWay = (call: Delivery) => isWrite(call.command) && (call.number <= number || call.phase === 'sent')
+    return this.#callsOn(command).some(isInTheWay)
+  }
+
+  /** Returns whether a call on the key of two failed deletes was started between them, and is unfinished. */
+  hasCallBetween({ command, number }: FailedDelete, second: FailedDelete): boolean {
+    return this.#callsOn(command).some((call) => call.number > number && call.number <= second.number)
+  }
+
+  /**
+   * Queues a delete behind each unfinished plain set, up to the call `lastCall`, that has a tag whose invalidation has
+   * failed open. The set's next attempt follows the late invalidation, and would otherwise bring the old value back.
+   */
+  deleteAfterSets(cache: string, tags: readonly string[], lastCall: number): void {
+    const { lateDeletes } = this.#parts
+    const invalidated = new Set(tags)
+    for (const { command, number, overwrittenBy } of [...this.#order.all()]) {
+      if (number > lastCall || command.type !== 'set' || command.cache !== cache) continue
+      if (command.tags === undefined || !isOverwrite(command) || overwrittenBy !== undefined) continue
+      // An invalidation never displaces a waiting delete.
+      if (lateDeletes.counts.lateDeletes >= lateDeletesMax) return
+      if (unpackTags(command.tags).some((tag) => invalidated.has(tag)))
+        lateDeletes.add({ command: { type: 'delete', cache, key: command.key }, number })
+    }
+  }
+
+  #callsOn(command: Command): Delivery[] {
+    return this.#order.callsOn(command, this.#parts.fleet.tokenOf(command.key))
+  }
+
+  /** Adds a call to its key's queue. A new queue also gets the key's other calls, which may need a retry too. */
+  #enter(call: Delivery): KeyQueue<Delivery> {
+    const id = keyIdOf(call.command)
+    const known = this.#queues.get(id)
+    const queue = known ?? new KeyQueue(() => this.#queues.delete(id), this.#combine)
+    if (known === undefined) {
+      this.#queues.set(id, queue)
+      queue.version = call.queue?.version ?? 0
+    }
+    for (const each of known === undefined ? [call, ...this.#order.callsOn(call.command, call.list)] : [call]) {
+      if (known === undefined && each.queue !== undefined) queue.capacity = each.queue.capacity
+      queue.enter(each)
+      each.join(queue)
+    }
+    return queue
+  }
+
+  readonly #combine = (members: readonly Delivery[]): Waiter<Delivery> | undefined => {
+    const { command, queue, number } = members.at(-1) as Delivery
+    if (queue === undefined || this.#parts.lateDeletes.precedes(command, number)) return undefined
+    if (!this.#acceptsBatches(command)) return void queue.capacity.batchEnded(0)
+    const token = this.#parts.fleet.tokenOf(command.key)
+    const call = this.#newBatch(members)
+    for (const each of [...members, call]) this.track(each, token)
+    call.join(queue)
+    call.moveTo('queued')
+    return { call, resolve: (result) => result === 'alone' && soon(() => void this.#parts.recovery.send(call)) }
+  }
+
+  /**
+   * Returns whether the node that gets a key's commands accepts batches, and no node to which a retry could go is known
+   * to refuse them. Starts the handshakes that are missing for this.
+   */
+  #acceptsBatches({ key }: Command): boolean {
+    const { fleet } = this.#parts
+    const accepts = (announced = 0) => (announced & capabilities.keyBatches) !== 0
+    if (!accepts(fleet.coordinatorOf(key)?.connection.capabilities)) return false
+    if (fleet.gateway !== undefined) return true
+    return (fleet.routes as Routes).ring.owners(fleet.tokenOf(key)).every((name) => {
+      const connection = fleet.node(name)?.connection
+      if (connection?.capabilities === 0) void connection.handshake()
+      return !connection?.capabilities || accepts(connection.capabilities)
+    })
+  }
+
+  /** Returns the route on which a call got its response, or undefined if queued calls cannot safely reuse it. */
+  #routeOf({ command, routes, isDirect }: Delivery, endpoint: Endpoint): KnownRoute<Delivery> | undefined {
+    const { fleet, lateDeletes } = this.#parts
+    const isOutdated = routes?.ring !== fleet.routes?.ring || !fleet.isInUse(endpoint)
+    if (isOutdated || lateDeletes.precedes(command)) return undefined
+    const isDefault = endpoint === fleet.coordinatorOf(command.key)
+    return { isDefault, send: (call) => this.#parts.recovery.sendTo(call, endpoint, isDirect) }
+  }
+}
+
+/** Returns whether a node has refused an attempt because the call had spent nearly all of its time in the client. */
+export function wasSentTooLate({ leftMs, settings: { timeoutMs }, queue }: Delivery, { code }: RingholdError): boolean {
+  const roundTripMs = queue?.capacity.roundTripMs ?? 0
+  return code === 'RINGHOLD_TIMEOUT' && isExcused({ timeoutMs, leftMs, roundTripMs, silentMs: 0 })
+}
+
+/** Refuses the waiting writes that exceed their key's capacity. A call that waits for its retry keeps its place. */
+function shed(queue: KeyQueue<Delivery>, nowMs: number): void {
+  if (!queue.capacity.isSearchDue(queue.length, nowMs)) return
+  const waiting = queue.waitingCalls().filter((call) => !call.isCancelled && call.overwrittenBy === undefined)
+  for (const call of queue.capacity.excessOf(waiting, nowMs)) {
+    // Ending a call runs its callbacks, which can end or release the others.
+    if (call.isCancelled || !queue.isWaiting(call) || call.lastError !== undefined || call.isInDoubt) continue
+    cancel(call)
+    call.end(busyKeyError('RINGHOLD_QUEUE_FULL', call, { executed: 'no', hasConflicts: queue.hasConflicts }))
+  }
+}
