@@ -10,8 +10,8 @@ import ts from 'typescript'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 const packages = ['sdk/src', 'services/cache-node/src', 'cli/src', 'chaos']
-/** Packages whose folders must not import each other cyclically. The other packages keep shared code in their root. */
-const layered = new Set(['sdk/src', 'services/cache-node/src'])
+/** Packages whose folders must not import each other cyclically. `sdkLayers` is stricter for the SDK. */
+const layered = new Set(['services/cache-node/src'])
 
 /** Third-party and generated folders, which are skipped. */
 const foreign = new Set(['node_modules', 'dist'])
@@ -94,7 +94,6 @@ function specifierOf(statement: ts.Statement): string | undefined {
  * subfolders can then import the parent folder's other files without forming a cycle.
  */
 const assemblers = new Set([
-  ...['index', 'client', 'cache', 'engine'].map((name) => `sdk/src/${name}.ts`),
   ...['executor', 'engine', 'engine-parts', 'request-dispatcher', 'data-parts', 'shared-parts'].map(
     (name) => `services/cache-node/src/replication/${name}.ts`,
   ),
@@ -204,14 +203,26 @@ test('the check of the floors detects imports that lead sideways or upwards', as
   }
 })
 
-test('the codecs and the transport of the SDK do not import from near-cache, not even types', async (t) => {
-  const importers = ['sdk/src/codecs', 'sdk/src/transport']
-    .flatMap(sourcesOf)
-    .filter(({ text }) =>
-      ts.preProcessFile(text).importedFiles.some(({ fileName }) => fileName.includes('/near-cache/')),
+/** The folders and files of the SDK, from the top. Each imports only from those that come after it. */
+const sdkLayers = [
+  ['adapters', 'index', 'client', 'environment', 'validated-cache', 'cache', 'client-state'],
+  ['locking', 'updating', 'loading', 'operations', 'pubsub', 'listing', 'own-copy', 'cache-context', 'validation'],
+  ['engine', 'options', 'events', 'call', 'near-cache', 'results', 'commands', 'call-options'],
+  ['fleet', 'transport'],
+  ['tracing', 'result-decoder', 'codecs', 'tuning', 'time', 'protocol', 'membership', 'ring'],
+].flat()
+
+test('every import of the SDK leads downwards, also one of a type', async (t) => {
+  const partOf = (file: string) => relative('sdk/src', file).split(/[\\/.]/)[0] as string
+  const rankOf = (file: string) => sdkLayers.indexOf(partOf(file))
+  const upwardsIn = (sources: readonly ts.SourceFile[]) =>
+    [...allImportsOf(sources)].flatMap(([from, targets]) =>
+      [...targets].filter((to) => rankOf(to) < rankOf(from)).map((to) => `${from} imports ${to}`),
     )
-    .map(({ fileName }) => fileName)
-  t.strictSame(importers, [])
+  const sources = sourcesOf('sdk/src')
+  t.strictSame(new Set(sources.map(({ fileName }) => partOf(fileName))), new Set(sdkLayers), 'every part has a place')
+  t.strictSame(upwardsIn(sources), [])
+  t.equal(upwardsIn([sourceOf('sdk/src/call/a.ts', "import type { Engine } from '../engine.ts'")]).length, 1)
 })
 
 test('the checks detect import cycles and uses of internals', async (t) => {

@@ -1,8 +1,9 @@
 /** The methods that applications call on a named cache. */
 
+import type { CacheContext } from './cache-context.ts'
+import { settingsAfterWait } from './call/delayed-calls.ts'
 import { type AdapterStep, invalidateLater } from './call/late-invalidations.ts'
 import { executeMany, type MultiKeyOptions } from './call/multi-key-call.ts'
-import type { ResultDecoder } from './call/result-decoder.ts'
 import { asOneCall } from './call/whole-calls.ts'
 import {
   type CacheOptions,
@@ -19,12 +20,13 @@ import {
   noOptions,
   strictSettingsOf,
 } from './call-options.ts'
+import type { ClientState } from './client-state.ts'
 import {
-  type CacheContext,
   type CountedSet,
   type CountOptions,
   type DeleteOptions,
   deleteCommand,
+  type ExportedEntry,
   getCommand,
   getWithTagsCommand,
   type ImportOptions,
@@ -71,6 +73,7 @@ import { SortedSet, type SortedSetOptions } from './operations/sorted-set.ts'
 import { ownCopy } from './own-copy.ts'
 import { badOption } from './protocol/bad-option.ts'
 import { ackOf, type Command, checkCacheName, type GetCommand, type RingholdError } from './protocol/index.ts'
+import type { ResultDecoder } from './result-decoder.ts'
 import {
   type Count,
   type CountingDecoders,
@@ -79,7 +82,6 @@ import {
   decodersFor,
   deleteDecoder,
   type Entry,
-  type ExportedEntry,
   exportDecoder,
   type Lookup,
   RingholdPartialError,
@@ -89,7 +91,6 @@ import {
 } from './results.ts'
 import { isTraced, traced } from './tracing/channels.ts'
 import { type UpdateOptions, update } from './updating/update.ts'
-import { settingsAfterWait } from './validation/delayed-calls.ts'
 import { Validator } from './validation/validator.ts'
 
 /** How many values `entries` fetches at a time. */
@@ -106,12 +107,13 @@ export class Cache<Value = unknown> {
   readonly #engine: Engine
   readonly #target: Target
   readonly #settings: CacheSettings
-  readonly #context: CacheContext
+  readonly #context: CacheContext & ClientState
   readonly #decoders: CountingDecoders
   readonly #validator: Validator | undefined
 
   /** @internal Use `Ringhold.connect()` and `client.cache(name)`. */
-  constructor(engine: Engine, name: unknown, options: CacheOptions & { readonly schema?: unknown } = noOptions) {
+  constructor(state: ClientState, name: unknown, options: CacheOptions & { readonly schema?: unknown } = noOptions) {
+    const { engine } = state
     checkCacheName(name)
     this.name = name
     this.#engine = engine
@@ -124,7 +126,7 @@ export class Cache<Value = unknown> {
     this.#decoders = countingDecoders(engine.reads, decoders)
     this.#validator = validator
     const near = engine.near.open(name, options.nearCache)
-    this.#context = { engine, target: this.#target, settings: this.#settings, near, decoders, validator }
+    this.#context = { ...state, target: this.#target, settings: this.#settings, near, decoders, validator }
   }
 
   /** Returns the value of a key, or undefined on a miss. */
@@ -431,7 +433,7 @@ export class Cache<Value = unknown> {
    */
   clear(options: ListOptions = noOptions): Promise<void> {
     return this.#invalidating(options, () => {
-      this.#engine.loads.supersedeAll(this.name, { prefix: options?.prefix })
+      this.#context.loads.supersedeAll(this.name, { prefix: options?.prefix })
       return this.#engine.near.clearing(this.name, clear(this.#listingContext, options))
     })
   }
@@ -440,7 +442,7 @@ export class Cache<Value = unknown> {
   async invalidateTag(tag: string | readonly string[], options: CallOptions = noOptions): Promise<void> {
     const tags = typeof tag === 'string' ? [tag] : listOf(tag, 'tags')
     return this.#invalidating(options, () => {
-      this.#engine.loads.supersedeAll(this.name, { tags })
+      this.#context.loads.supersedeAll(this.name, { tags })
       return this.#engine.near.clearing(this.name, invalidate(this.#listingContext, tags, options), tags)
     })
   }
@@ -499,14 +501,14 @@ export class Cache<Value = unknown> {
   /** Runs a write, and prevents a `getOrSet` load that is in flight for the key from overwriting it. */
   #write<C extends Command, R>(command: C, settings: CallSettings, decoder: ResultDecoder<C, R>): Promise<R> {
     this.#engine.admit()
-    this.#engine.loads.supersede(command)
+    this.#context.loads.supersede(command)
     return this.#engine.step(command, settings, decoder)
   }
 
   #setIfValid(validator: Validator, command: CountedSet, settings: CallSettings): Promise<SetResult> {
     this.#engine.begin()
     const validation = validator.check([command], settings)
-    this.#engine.loads.supersede(command)
+    this.#context.loads.supersede(command)
     return this.#engine.stepInOrder(command, settings, setDecoder, validation)
   }
 
@@ -568,7 +570,7 @@ export class Cache<Value = unknown> {
     this.#engine.begin()
     const isSet = commands[0]?.type === 'set'
     const validation = isSet ? this.#validator?.check(commands as readonly CountedSet[], settings) : undefined
-    for (const command of commands) if (command.type !== 'get') this.#engine.loads.supersede(command)
+    for (const command of commands) if (command.type !== 'get') this.#context.loads.supersede(command)
     const start = (givenUp: AbortSignal | undefined) => {
       const options = { settings: settingsAfterWait(settings, givenUp), read, onProgress, doneBefore }
       const execute = () => executeMany(this.#engine, commands, givenUp ? options : { ...options, ownSettings })

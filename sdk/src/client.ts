@@ -1,8 +1,9 @@
 /** The client of a fleet. */
 import { Cache } from './cache.ts'
 import { type CacheOptions, checkTimeoutMs, noOptions } from './call-options.ts'
+import { type ClientState, type ClientStats, clientStateOf } from './client-state.ts'
 import { storedKeyOf } from './commands.ts'
-import { type ClientStats, Engine } from './engine.ts'
+import { Engine } from './engine.ts'
 import { type EnvOptions, optionsFrom } from './environment.ts'
 import type { ClientStatus, RingholdEvents } from './events.ts'
 import { plaintextWarningOf, type RingholdOptions, settingsOf } from './options.ts'
@@ -11,7 +12,7 @@ import { grantAdapterAccess } from './pubsub/adapter-access.ts'
 import type { PublishOptions } from './pubsub/arguments.ts'
 import type { ChannelOrPattern, MessageHandler, SubscribeOptions, Subscription } from './pubsub/subscription.ts'
 import type { Ring } from './ring/index.ts'
-import type { ValidatedCache, ValidatedCacheOptions } from './validation/validated-cache.ts'
+import type { ValidatedCache, ValidatedCacheOptions } from './validated-cache.ts'
 
 /** How long `close()` waits for calls in flight by default. */
 export const closeTimeoutMs = 5000
@@ -27,14 +28,17 @@ export const closeTimeoutMs = 5000
  */
 export class Ringhold extends Cache {
   readonly #engine: Engine
+  readonly #state: ClientState
 
   /** Creates a client that connects on its first call. Throws RINGHOLD_BAD_OPTION for an invalid option. */
   constructor(options: RingholdOptions) {
     const settings = settingsOf(options)
     const engine = new Engine(settings)
-    super(engine, settings.cache, { ttlMs: settings.ttlMs, nearCache: settings.nearCache })
+    const state = clientStateOf(engine)
+    super(state, settings.cache, { ttlMs: settings.ttlMs, nearCache: settings.nearCache })
     this.#engine = engine
-    grantAdapterAccess(this, engine.pubsub)
+    this.#state = state
+    grantAdapterAccess(this, state.pubsub)
     const warning = plaintextWarningOf(settings)
     if (warning !== undefined) engine.events.warn('RINGHOLD_PLAINTEXT', warning)
   }
@@ -82,7 +86,7 @@ export class Ringhold extends Cache {
   // The plain signature comes first for options of type `any`, and last for `ReturnType` and `Parameters`.
   cache<Value = unknown>(name: string, options?: CacheOptions): Cache<Value>
   cache(name: string, options?: CacheOptions): Cache | ValidatedCache<unknown> {
-    return new Cache(this.#engine, name, options)
+    return new Cache(this.#state, name, options)
   }
 
   /**
@@ -90,7 +94,7 @@ export class Ringhold extends Cache {
    * encoded as in `set`. A client's messages arrive in the order of the calls, and at most once.
    */
   publish(channel: string, value: unknown, options: PublishOptions = noOptions): Promise<number> {
-    return this.#engine.pubsub.publish(channel, value, options)
+    return this.#state.pubsub.publish(channel, value, options)
   }
 
   /**
@@ -108,7 +112,7 @@ export class Ringhold extends Cache {
     second?: MessageHandler | SubscribeOptions,
     third?: SubscribeOptions,
   ): Promise<Subscription> {
-    const { pubsub } = this.#engine
+    const { pubsub } = this.#state
     if (typeof second === 'function' || third !== undefined)
       return pubsub.subscribe(to, second as MessageHandler | undefined, third ?? noOptions)
     return pubsub.subscribe(to, undefined, second ?? noOptions)
@@ -143,7 +147,7 @@ export class Ringhold extends Cache {
 
   /** Returns the client's current state and its counters. */
   stats(): ClientStats {
-    return this.#engine.stats()
+    return { ...this.#engine.stats(), pubsub: this.#state.pubsub.stats() }
   }
 
   on<E extends keyof RingholdEvents>(event: E, listener: (...args: RingholdEvents[E]) => void): this {

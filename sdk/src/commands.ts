@@ -3,10 +3,8 @@
  * sent.
  */
 
-import { type CacheSettings, type CallOptions, checkCallOptions } from './call-options.ts'
+import { type CallOptions, checkCallOptions } from './call-options.ts'
 import { type Codec, encode } from './codecs/codec.ts'
-import type { Engine } from './engine.ts'
-import type { NearCache } from './near-cache/near-cache.ts'
 import { badOption } from './protocol/bad-option.ts'
 import {
   type Ack,
@@ -29,8 +27,6 @@ import {
   utf8BytesPerUnit,
   type Version,
 } from './protocol/index.ts'
-import type { ExportedEntry, ValueDecoders } from './results.ts'
-import type { Validator } from './validation/validator.ts'
 
 /** The options that every write accepts. */
 export interface WriteOptions extends CallOptions {
@@ -143,15 +139,14 @@ export type CountedSet = WithMinCopies<SetCommand>
 /** The highest possible replication factor. */
 const copiesMax = 16
 
-/** A cache's settings together with the client state that its operations need. */
-export interface CacheContext {
-  readonly engine: Engine
-  readonly target: Target
-  readonly settings: CacheSettings
-  readonly near: NearCache | undefined
-  readonly decoders: ValueDecoders
-  /** Applies the cache's schema, if it has one. */
-  readonly validator: Validator | undefined
+/** An entry exactly as it is stored, as `exportEntry` returns it and `importEntry` takes it. */
+export interface ExportedEntry {
+  readonly value: Uint8Array
+  /** The content type, including the parameters with which `getOrSet` marks stale values and cached misses. */
+  readonly contentType: string
+  /** When the entry is removed, in milliseconds since 1970 on the client's clock. Undefined if it does not expire. */
+  readonly expiresAt?: number | undefined
+  readonly tags?: readonly string[] | undefined
 }
 
 export function getCommand({ cache, limits }: Target, key: unknown): GetCommand {

@@ -1,18 +1,18 @@
 /**
- * The engine holds the state that all caches of one client share: connections, topology, the in-flight limit, deadlines,
- * the retry budget and near caches. It creates these parts, runs commands with them, and shuts them down.
+ * The engine runs a client's commands. It creates the parts for that (connections, topology, the in-flight limit,
+ * deadlines, retries and near caches), and shuts them down. It knows the features above it only as `Feature`.
  */
 import { availableParallelism } from 'node:os'
 import { Backlog } from './call/backlog.ts'
 import { Call, type CallParts } from './call/call.ts'
+import { DelayedCalls, settingsAfterWait } from './call/delayed-calls.ts'
 import { Hedging } from './call/hedging.ts'
 import { type Counters, InFlightLimit } from './call/in-flight-limit.ts'
 import { KeyBatch } from './call/key-batch.ts'
 import { KeyScheduler } from './call/key-scheduler.ts'
 import { LateDeletes } from './call/late-deletes.ts'
-import { PlainCalls } from './call/plain-calls.ts'
+import { executeMany } from './call/multi-key-call.ts'
 import { Recovery } from './call/recovery.ts'
-import type { ResultDecoder } from './call/result-decoder.ts'
 import { RetryBudget } from './call/retry-budget.ts'
 import { invalidateLate } from './call/tag-requests.ts'
 import { WholeCalls } from './call/whole-calls.ts'
@@ -25,8 +25,6 @@ import type { FleetIdentity } from './fleet/identity.ts'
 import type { Routes } from './fleet/router.ts'
 import { RoutingChoice } from './fleet/routing-choice.ts'
 import { TopologyRefresher } from './fleet/topology-refresher.ts'
-import { Loads } from './loading/singleflight.ts'
-import { Locks, lockClockOf } from './locking/locks.ts'
 import { type NearCacheStats, NearCaches } from './near-cache/near-caches.ts'
 import type { Settings } from './options.ts'
 import {
@@ -40,7 +38,7 @@ import {
   selfChecks,
   type Topology,
 } from './protocol/index.ts'
-import { PubSub, type PubSubStats } from './pubsub/pubsub.ts'
+import type { ResultDecoder } from './result-decoder.ts'
 import { hash32 } from './ring/index.ts'
 import { Deadlines } from './time/deadlines.ts'
 import { type Runtime, systemRuntime } from './time/timers.ts'
@@ -52,11 +50,9 @@ import { type Authenticator, Credentials, fleetHeadersOf } from './transport/cre
 import { loadUndici } from './transport/http-pools.ts'
 import { BusyWait } from './tuning/busy-wait.ts'
 import { keepTicksFast } from './tuning/ticks.ts'
-import { UpdateQueues } from './updating/update-queues.ts'
-import { DelayedCalls, settingsAfterWait } from './validation/delayed-calls.ts'
 
 /** The current state of a client, and its counters since it was created. */
-export interface ClientStats extends Readonly<Counters> {
+export interface EngineStats extends Readonly<Counters> {
   readonly status: ClientStatus
   /** The checksum of the ring, or undefined before the client has fetched a topology. */
   readonly ring: string | undefined
@@ -83,7 +79,6 @@ export interface ClientStats extends Readonly<Counters> {
   readonly misses: number
   /** The counters of the near caches. Near cache hits are not counted in `requests`. */
   readonly nearCache: NearCacheStats
-  readonly pubsub: PubSubStats
   /** Statistics for each node, keyed by node name. */
   readonly nodes: Readonly<Record<string, NodeStats>>
 }
@@ -92,6 +87,19 @@ export interface ClientStats extends Readonly<Counters> {
 export interface EngineHost {
   readonly runtime: Runtime
   readonly openConnection: (options: ConnectionOptions) => Connection
+}
+
+/** A feature with state of its own, which follows the life of the engine that it stands on. */
+export interface Feature {
+  /** The feature's own calls in flight, for which `close` waits. */
+  readonly inFlight?: InFlightLimit
+  /** Called when the client starts closing, and when it is destroyed. */
+  close(): void
+  ringChanged?(): void
+  fleetChanged?(change: RingholdError): void
+  /** Called after a topology fetch that has reached no node. */
+  fetchUnanswered?(): void
+  endCallsInOutage?(error: RingholdError): void
 }
 
 export class Engine implements CallParts {
@@ -119,19 +127,15 @@ export class Engine implements CallParts {
     hedgeWins: 0,
   }
   readonly lateDeletes: LateDeletes
-  readonly plainCalls: PlainCalls = new PlainCalls(this)
   readonly wholeCalls: WholeCalls
   readonly delayed: DelayedCalls = new DelayedCalls(this)
   readonly recovery: Recovery = new Recovery(this)
   readonly busyWait: BusyWait
-  readonly loads: Loads
-  readonly locks: Locks
   readonly near: NearCaches
-  readonly updates: UpdateQueues
-  readonly pubsub: PubSub
   readonly refresher: TopologyRefresher
   /** A random client ID, which lets a node recognize that several connections belong to the same client. */
-  readonly #clientId: number
+  readonly clientId: number
+  readonly #features: Feature[] = []
   readonly #openConnection: EngineHost['openConnection']
   readonly #credentials: Credentials
   #status: Exclude<ClientStatus, 'away'> = 'idle'
@@ -144,12 +148,9 @@ export class Engine implements CallParts {
     this.runtime = runtime
     this.#openConnection = host.openConnection
     this.settings = settings
-    this.#clientId = 1 + Math.floor(runtime.random() * (Number.MAX_SAFE_INTEGER - 1))
+    this.clientId = 1 + Math.floor(runtime.random() * (Number.MAX_SAFE_INTEGER - 1))
     this.events = new Events(runtime)
     this.wholeCalls = new WholeCalls(runtime)
-    this.loads = new Loads(runtime)
-    this.locks = new Locks(lockClockOf(runtime))
-    this.updates = new UpdateQueues(runtime)
     this.lateDeletes = new LateDeletes({
       runtime,
       isBlocked: (failed) => this.scheduler.blocks(failed),
@@ -157,7 +158,8 @@ export class Engine implements CallParts {
       send: (command) => this.#deleteLate(command),
       onChange: (change) => this.events.emit('lateDelete', change),
       isPaused: () => this.availability.isOutage,
-      invalidate: (cache, tags) => this.near.clearing(cache, invalidateLate(this, cache, tags), tags),
+      invalidate: (cache, tags) =>
+        this.near.clearing(cache, invalidateLate(this, cache, tags, settings.timeoutMs), tags),
       onInvalidation: (change) => this.events.emit('lateInvalidation', change),
       onLoss: (error) => this.events.report(error),
     })
@@ -167,7 +169,11 @@ export class Engine implements CallParts {
     const hashOf = (key: string) => hash32(key, this.fleet.routes?.ring.seed ?? 0)
     this.near = new NearCaches(runtime, hashOf, decodeShared)
     const { seeds, addressMap, connectTimeoutMs, checkIntervalMs, inFlightMax, inFlightBytesMax, awakeUs } = settings
-    const availability = new Availability({ runtime, probe: () => this.refresh(), onAway: (is) => this.#onAway(is) })
+    const availability = new Availability({
+      runtime,
+      probe: () => this.refresher.refresh(),
+      onAway: (is) => this.#onAway(is),
+    })
     this.availability = availability
     this.fleet = new Fleet({
       runtime,
@@ -204,23 +210,14 @@ export class Engine implements CallParts {
       warn: (code, message) => this.events.warn(code, message),
     })
     this.inFlight = new InFlightLimit(runtime, inFlightMax, inFlightBytesMax)
-    const { fleet } = this
     this.hedging = new Hedging(this, settings.hedgeAfterMs)
     const awakeMs = availableParallelism() > 1 ? awakeUs / 1_000 : 0
     this.busyWait = new BusyWait({ awakeMs, inFlight: this.inFlight, runtime })
-    this.pubsub = new PubSub({
-      runtime,
-      settings,
-      fleet,
-      refresher: this.refresher,
-      availability,
-      credentialsFor: (url) => this.#credentialsFor(url, () => fleet.endpoint(url).connection),
-      deadlines: this.deadlines,
-      events: this.events,
-      clientId: this.#clientId,
-      begin: () => this.begin(),
-      failOpen: (error, { failOpen }) => this.failOpen(error, undefined, { ack: 'all', failOpen }),
-    })
+  }
+
+  attach<F extends Feature>(feature: F): F {
+    this.#features.push(feature)
+    return feature
   }
 
   get status(): ClientStatus {
@@ -252,16 +249,6 @@ export class Engine implements CallParts {
     if (!this.settings.failOpen) throw this.availability.fetchError
   }
 
-  /** Fetches the topology again. The promise resolves even if the fetch fails. */
-  refresh(): Promise<void> {
-    return this.refresher.refresh()
-  }
-
-  /** Resolves when a topology fetch that is in flight, or due because a node announced another ring, has ended. */
-  afterPendingRefresh(): Promise<void> {
-    return this.refresher.afterPendingFetch()
-  }
-
   /**
    * Executes one command, including retries, and returns its decoded result. Throws RINGHOLD_CLOSED if the client is
    * closing or closed.
@@ -287,6 +274,37 @@ export class Engine implements CallParts {
   ): Promise<R> {
     const start = (givenUp?: AbortSignal) => this.#traced(command, settingsAfterWait(settings, givenUp), decoder)
     return this.delayed.inOrder([command], settings, start, validation)
+  }
+
+  /**
+   * Works like `step` for commands on different keys, and returns their results in the same order. It applies
+   * `failOpen` to each command, and replaces each remaining failure with the result of `onError`.
+   */
+  async stepAll<C extends Command, R>(
+    commands: readonly C[],
+    settings: CallSettings,
+    decoder: ResultDecoder<C, R> & { readonly onError: (error: RingholdError) => R },
+  ): Promise<R[]> {
+    const { read, whenUnreachable, onError } = decoder
+    const recover = (error: unknown) => {
+      try {
+        return this.failOpen(error, whenUnreachable, { ack: 'all', failOpen: settings.failOpen })
+      } catch {
+        if (!(error instanceof RingholdError)) throw error
+        return onError(error)
+      }
+    }
+    if (commands.length === 0) return []
+    try {
+      if (commands.length === 1) return [await this.step(commands[0] as C, settings, decoder)]
+      this.beginStep()
+      const execute = () => executeMany(this, commands, { settings, read })
+      const { values, failures } = await (isTraced() ? traced(commands, execute) : execute())
+      return commands.map(({ key }, at) => (failures.has(key) ? recover(failures.get(key)) : (values[at] as R)))
+    } catch (error) {
+      const result = recover(error)
+      return commands.map(() => result)
+    }
   }
 
   #traced<C extends Command, R>(command: C, settings: CallSettings, decoder: ResultDecoder<C, R>): Promise<R> {
@@ -368,7 +386,7 @@ export class Engine implements CallParts {
     return answer
   }
 
-  stats(): ClientStats {
+  stats(): EngineStats {
     const { counters, inFlight, budget } = this
     return {
       status: this.status,
@@ -384,7 +402,6 @@ export class Engine implements CallParts {
       hits: this.reads.hits,
       misses: this.reads.misses,
       nearCache: this.near.stats(),
-      pubsub: this.pubsub.stats(),
       nodes: this.fleet.stats(),
     }
   }
@@ -393,9 +410,8 @@ export class Engine implements CallParts {
   close(timeoutMs: number): Promise<void> {
     if (this.#isClosingOrClosed()) return this.#closing ?? Promise.resolve()
     this.#setStatus('closing')
-    this.pubsub.endSubscriptions()
     this.#closing = this.#drain(timeoutMs)
-    this.locks.notifyClose()
+    for (const feature of this.#features) feature.close()
     return this.#closing
   }
 
@@ -406,8 +422,7 @@ export class Engine implements CallParts {
     this.refresher.stop()
     this.routing.stop()
     this.lateDeletes.giveUp()
-    this.pubsub.destroy()
-    this.locks.notifyClose()
+    for (const feature of this.#features) feature.close()
     this.deadlines.expireAll()
     this.wholeCalls.stopWaiting()
     await this.fleet.destroy()
@@ -429,7 +444,7 @@ export class Engine implements CallParts {
     if (this.lateDeletes.size > 0 && !this.availability.isOutage)
       void this.wholeCalls.run(() => this.lateDeletes.sendAll())
     // Whole calls come first, because they can start commands and messages.
-    for (const inFlight of [this.wholeCalls, this.inFlight, this.pubsub.publisher.limit]) {
+    for (const inFlight of [this.wholeCalls, this.inFlight, ...this.#features.flatMap((each) => each.inFlight ?? [])]) {
       while (inFlight.calls > 0 && this.runtime.now() < endMs && !this.isDestroyed)
         await inFlight.whenIdle(endMs - this.runtime.now())
     }
@@ -444,14 +459,14 @@ export class Engine implements CallParts {
   #open(url: string, options: EndpointOptions): Connection {
     const { transport, streams, connectionsMax, connectTimeoutMs, tls, clientName } = this.settings
     const onRing = (ring: string) => this.refresher.noteRing(ring, url)
-    const limits = { streams, connectionsMax, connectTimeoutMs, limits: this.limits, client: this.#clientId }
-    const access = { credentials: this.#credentialsFor(url, () => connection), tls, clientName }
+    const limits = { streams, connectionsMax, connectTimeoutMs, limits: this.limits, client: this.clientId }
+    const access = { credentials: this.credentialsFor(url, () => connection), tls, clientName }
     const shared = { near: this.near, inFlight: this.inFlight, onRing }
     const connection: Connection = this.#openConnection({ url, transport, ...limits, ...access, ...shared, ...options })
     return connection
   }
 
-  #credentialsFor(url: string, connection: () => Connection): Authenticator {
+  credentialsFor(url: string, connection = () => this.fleet.endpoint(url).connection): Authenticator {
     const { runtime, deadlines, settings } = this
     const credentials = this.#credentials
     if (settings.token === undefined || this.fleet.isConfigured(url)) return credentials
@@ -492,7 +507,7 @@ export class Engine implements CallParts {
     const detail = `the client has left the fleet of ${membersOf(before.topology)} for the fleet of ${membersOf(topology)}, which has another ID`
     const change = new RingholdError('RINGHOLD_FLEET_CHANGED', { detail, node: topology.node })
     this.near.clearAll()
-    this.pubsub.fleetChanged(change)
+    for (const feature of this.#features) feature.fleetChanged?.(change)
     this.events.emit('error', change)
   }
 
@@ -511,14 +526,14 @@ export class Engine implements CallParts {
 
   #onUnanswered(): void {
     this.#endCallsInOutage()
-    void this.pubsub.isFleetAnswering().then((is) => is && this.availability.answered())
+    for (const feature of this.#features) feature.fetchUnanswered?.()
   }
 
   #endCallsInOutage(): void {
     const error = this.availability.outageError
     if (error === undefined) return
     this.recovery.endCallsInOutage(error)
-    this.pubsub.endCallsInOutage(error)
+    for (const feature of this.#features) feature.endCallsInOutage?.(error)
   }
 
   #onRing({ ring: { checksum, members } }: Routes, before: Routes | undefined): void {
@@ -529,7 +544,7 @@ export class Engine implements CallParts {
       this.#setStatus('ready')
       this.events.emit('ready')
     }
-    this.pubsub.ringChanged()
+    for (const feature of this.#features) feature.ringChanged?.()
     const names = members.map(({ name }) => name)
     const namesBefore = before?.ring.members.map(({ name }) => name) ?? []
     const joined = names.filter((name) => !namesBefore.includes(name))

@@ -3,11 +3,13 @@ export type { LateDelete } from './call/late-deletes.ts'
 export type { LateInvalidation } from './call/late-invalidations.ts'
 export type { CacheOptions, CallOptions, EntryOptions, ManyOptions, NearCacheOptions } from './call-options.ts'
 export { Ringhold } from './client.ts'
+export type { ClientStats } from './client-state.ts'
 export type { Codec } from './codecs/codec.ts'
 export { typedJson } from './codecs/json.ts'
 export type {
   CountOptions,
   DeleteOptions,
+  ExportedEntry,
   ImportOptions,
   SetEntry,
   SetOptions,
@@ -15,7 +17,6 @@ export type {
   TouchOptions,
   WriteOptions,
 } from './commands.ts'
-export type { ClientStats } from './engine.ts'
 export type { EnvOptions } from './environment.ts'
 export type { ClientStatus, RingholdEvents } from './events.ts'
 export type { NodeStats, Routing } from './fleet/fleet.ts'
@@ -59,12 +60,12 @@ export type {
   SubscribeOptions,
   Subscription,
 } from './pubsub/subscription.ts'
-export type { Count, Entry, ExportedEntry, Lookup, SetResult } from './results.ts'
+export type { Count, Entry, Lookup, SetResult } from './results.ts'
 export { RingholdPartialError } from './results.ts'
 export type { CommandTrace, KeyTrace, PublishTrace, RetryTrace, TraceOutcome } from './tracing/channels.ts'
 export type { AddressMap } from './transport/address.ts'
 export type { Token } from './transport/credentials.ts'
 export type { TlsOptions } from './transport/upgrade.ts'
 export type { UpdateOptions } from './updating/update.ts'
+export type { ValidatedCache, ValidatedCacheOptions } from './validated-cache.ts'
 export type { StandardSchema } from './validation/standard-schema.ts'
-export type { ValidatedCache, ValidatedCacheOptions } from './validation/validated-cache.ts'

@@ -3,17 +3,16 @@
  * replication.
  */
 
-import type { ResultDecoder } from './call/result-decoder.ts'
+import { runPlain } from './call/plain-calls.ts'
 import type { CallSettings } from './call-options.ts'
 import type { Engine } from './engine.ts'
 import { badOption } from './protocol/bad-option.ts'
 import { type GetCommand, type Hit, headerNames, keyPath, RingholdError } from './protocol/index.ts'
+import type { ResultDecoder } from './result-decoder.ts'
+import type { CopyRole } from './results.ts'
 import { untilAborted } from './time/aborts.ts'
 import { tracedHttp } from './tracing/channels.ts'
 import { replyErrorOf } from './transport/credentials.ts'
-
-/** A node's role for a key. 'stray' means that the node no longer owns the key and will drop its copy. */
-export type CopyRole = 'coordinator' | 'replica' | 'stray'
 
 export interface OwnCopyRequest {
   readonly engine: Engine
@@ -33,7 +32,7 @@ export async function ownCopy<T extends object>(
 ): Promise<(T & { readonly role: CopyRole }) | undefined> {
   const path = `${keyPath(cache, key)}?copy=own`
   const reply = await tracedHttp({ command: 'get', cache, keys: [key] }, (headers) =>
-    engine.plainCalls.run(settings, async (signal) => {
+    runPlain(engine, settings, async (signal) => {
       const endpoint = engine.fleet.node(node)
       if (endpoint === undefined) throw badOption(`the fleet has no node named ${JSON.stringify(node)}`)
       const hasCaughtUp = engine.lateDeletes.sendBefore({ cache, key }, Number.POSITIVE_INFINITY)

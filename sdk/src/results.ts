@@ -1,9 +1,7 @@
 /** The result types of the SDK's methods, and the decoders that convert command outcomes into those results. */
 
-import { keyBusyMark, type ResultDecoder } from './call/result-decoder.ts'
 import { type Codec, copyOf, decodeHit } from './codecs/codec.ts'
-import type { CountedSet, WithMinCopies } from './commands.ts'
-import type { CopyRole } from './own-copy.ts'
+import type { CountedSet, ExportedEntry, WithMinCopies } from './commands.ts'
 import {
   type DeleteCommand,
   type Deleted,
@@ -22,6 +20,7 @@ import {
   unpackTags,
   type Version,
 } from './protocol/index.ts'
+import { keyBusyMark, type ResultDecoder } from './result-decoder.ts'
 import type { Reads } from './tracing/reads.ts'
 
 /** The result of `lookup`: the entry, or the reason for the miss. */
@@ -87,15 +86,8 @@ export interface Entry<T> {
   readonly role?: CopyRole
 }
 
-/** An entry exactly as it is stored, as `exportEntry` returns it and `importEntry` takes it. */
-export interface ExportedEntry {
-  readonly value: Uint8Array
-  /** The content type, including the parameters with which `getOrSet` marks stale values and cached misses. */
-  readonly contentType: string
-  /** When the entry is removed, in milliseconds since 1970 on the client's clock. Undefined if it does not expire. */
-  readonly expiresAt?: number | undefined
-  readonly tags?: readonly string[] | undefined
-}
+/** A node's role for a key. 'stray' means that the node no longer owns the key and will drop its copy. */
+export type CopyRole = 'coordinator' | 'replica' | 'stray'
 
 const unknownCount: Count = { value: Number.NaN, ttlMs: undefined, created: false }
 

@@ -4,8 +4,8 @@
  * A refused request is not counted, and only the one that starts a block writes anything.
  */
 import type { Cache } from '../cache.ts'
-import { keyBusyMark, keyBusyRetryMs } from '../call/result-decoder.ts'
 import { type RingholdError, ttlMsMax } from '../protocol/index.ts'
+import { keyBusyMark, keyBusyRetryMs } from '../result-decoder.ts'
 import { throwAsServerError } from './server-errors.ts'
 import { oneCall, withTtl } from './writes.ts'
 

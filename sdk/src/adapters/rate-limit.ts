@@ -10,8 +10,8 @@
  * unreachable. A request that fails open only because its counter's key is busy is denied.
  */
 import type { Cache } from '../cache.ts'
-import { keyBusyMark, keyBusyRetryMs } from '../call/result-decoder.ts'
 import { type RingholdError, ttlMsMax } from '../protocol/index.ts'
+import { keyBusyMark, keyBusyRetryMs } from '../result-decoder.ts'
 import { throwAsServerError } from './server-errors.ts'
 import { oneCall, withTtl } from './writes.ts'
 

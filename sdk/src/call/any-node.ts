@@ -1,12 +1,12 @@
 /** Sends a plain HTTP request that any node can answer, with the failover that recovery.ts gives to commands. */
 import type { CallSettings } from '../call-options.ts'
-import type { Engine } from '../engine.ts'
 import type { Endpoint } from '../fleet/fleet.ts'
 import { candidatesMax } from '../fleet/router.ts'
 import { isOtherFleet, RingholdError, withUnknownOutcome } from '../protocol/index.ts'
 import { offAbort, onAbort, untilAborted } from '../time/aborts.ts'
 import type { Connection } from '../transport/connection.ts'
 import { replyErrorOf } from '../transport/credentials.ts'
+import { type PlainCaller, runPlain } from './plain-calls.ts'
 
 const backoffMs = 50
 /** How often the client refreshes the topology while it waits for a node's reply, in milliseconds. */
@@ -21,13 +21,13 @@ export interface AnyNodeRequest {
 }
 
 /** Returns the JSON body of the reply, or undefined if it has none. With `failOpen`, it rejects without a backoff. */
-export function sendToAnyNode(engine: Engine, request: AnyNodeRequest): Promise<unknown> {
-  return engine.plainCalls.run(request.settings, (signal) => tryNodes(engine, request, signal))
+export function sendToAnyNode(client: PlainCaller, request: AnyNodeRequest): Promise<unknown> {
+  return runPlain(client, request.settings, (signal) => tryNodes(client, request, signal))
 }
 
 /** Sends the request to one node after another, until a node answers it or the call is aborted. */
-async function tryNodes(engine: Engine, request: AnyNodeRequest, signal: AbortSignal): Promise<unknown> {
-  const { fleet, lateDeletes, availability, runtime } = engine
+async function tryNodes(client: PlainCaller, request: AnyNodeRequest, signal: AbortSignal): Promise<unknown> {
+  const { fleet, lateDeletes, availability, runtime } = client
   const { failOpen, timeoutMs } = request.settings
   const inTime = <T>(wait: Promise<T> | undefined) => wait && untilAborted(wait, signal).catch(() => undefined)
   let failure: RingholdError | undefined
@@ -39,13 +39,13 @@ async function tryNodes(engine: Engine, request: AnyNodeRequest, signal: AbortSi
     const mustWait = request.method === 'GET' && lateDeletes.size > 0
     const isUnblocked = !mustWait || (await inTime(lateDeletes.sendBeforeScan(request.cache)))
     let hasMetOtherFleet = false
-    for (const node of isUnblocked ? candidatesOf(engine) : []) {
+    for (const node of isUnblocked ? candidatesOf(client) : []) {
       if (signal.aborted || hasMoved() || availability.isOutage) break
       const sentMs = runtime.now()
-      const answer = await sendToNode(engine, node, request, signal)
+      const answer = await sendToNode(client, node, request, signal)
       if (answer.type !== 'answered' && answer.type !== 'refused') silentMs = (silentMs ?? 0) + runtime.now() - sentMs
       if (answer.type === 'aborted') continue
-      if (answer.type === 'refused') engine.routing.checkAddresses()
+      if (answer.type === 'refused') client.routing.checkAddresses()
       if (answer.type === 'answered' && answer.reply.status < 300) {
         availability.served()
         return answer.reply.status === 204 ? undefined : jsonOf(answer.reply.body)
@@ -56,9 +56,9 @@ async function tryNodes(engine: Engine, request: AnyNodeRequest, signal: AbortSi
     }
     const away = availability.isOutage ? await inTime(availability.confirmOutage()) : undefined
     if (away !== undefined) throw silentMs === undefined ? away : withUnknownOutcome(away)
-    await inTime(engine.routing.firstChoice)
+    await inTime(client.routing.firstChoice)
     if (signal.aborted || hasMoved()) continue
-    const refreshed = engine.refresh()
+    const refreshed = client.refresher.refresh()
     // The fleet may have been restarted as a whole.
     if (hasMetOtherFleet && round === 1) await inTime(refreshed)
     if (signal.aborted || hasMoved()) continue
@@ -79,7 +79,7 @@ async function tryNodes(engine: Engine, request: AnyNodeRequest, signal: AbortSi
  * Returns the nodes in the order in which to try them. The order starts at a random node, which spreads the work of all
  * clients over the fleet. Nodes that have recently failed come last.
  */
-function candidatesOf({ fleet, runtime }: Engine): Endpoint[] {
+function candidatesOf({ fleet, runtime }: PlainCaller): Endpoint[] {
   const nodes = fleet.entrances()
   const first = Math.floor(runtime.random() * nodes.length)
   const failuresOf = ({ breaker }: Endpoint) => breaker.failures
@@ -91,12 +91,12 @@ function candidatesOf({ fleet, runtime }: Engine): Endpoint[] {
  * a busy node from a frozen one, so it relies on the fleet's failure detection.
  */
 async function sendToNode(
-  engine: Engine,
+  client: PlainCaller,
   peer: Endpoint,
   { method, path, headers, settings }: AnyNodeRequest,
   signal: AbortSignal,
 ): ReturnType<Connection['exchange']> {
-  const { fleet, routing } = engine
+  const { fleet, routing } = client
   const ring = fleet.routes?.ring
   // Behind a gateway, the client cannot know which node has the request, so it gives up when any node leaves the ring.
   const isGone = () =>
@@ -106,16 +106,16 @@ async function sendToNode(
   if (isGone() || signal.aborted) return { type: 'aborted' }
   const attempt = new AbortController()
   const hangUp = () => attempt.abort()
-  const ringPoll = engine.runtime.setInterval(async () => {
+  const ringPoll = client.runtime.setInterval(async () => {
     if (!peer.hasAnswered && !peer.isGateway) routing.checkAddresses()
-    await engine.refresh()
-    if (isGone() || (settings.failOpen && engine.availability.isOutage)) hangUp()
+    await client.refresher.refresh()
+    if (isGone() || (settings.failOpen && client.availability.isOutage)) hangUp()
   }, ringPollMs)
   onAbort(signal, hangUp)
   try {
     return await peer.connection.exchange({ method, path, headers }, attempt.signal)
   } finally {
-    engine.runtime.clearInterval(ringPoll)
+    client.runtime.clearInterval(ringPoll)
     offAbort(signal, hangUp)
   }
 }

@@ -8,14 +8,12 @@
  * Otherwise a silent node would delay the call by one timeout for every `multiKeyInFlightMax` keys.
  */
 import type { CallSettings, ManyOptions } from '../call-options.ts'
-import type { Engine } from '../engine.ts'
 import { type Command, type OutcomeOf, RingholdError, withUnknownOutcome } from '../protocol/index.ts'
 import { soon } from '../time/timers.ts'
-import { isTraced, traced, traceFailure } from '../tracing/channels.ts'
+import { traceFailure } from '../tracing/channels.ts'
 import { cancel } from '../transport/attempt.ts'
 import type { WaitingCommand, WaitingJob } from './backlog.ts'
 import { Call, type CallParts } from './call.ts'
-import type { ResultDecoder } from './result-decoder.ts'
 
 /** How long a job waits before checking again when other calls have used up the client's in-flight limit. */
 const capacityPollMs = 10
@@ -65,39 +63,6 @@ export async function executeMany<C extends Command, R>(
   if (sent.length === commands.length) return { values, failures }
   const valueOfKey = new Map(sent.map(({ key }, index) => [key, values[index]]))
   return { values: commands.map(({ key }) => valueOfKey.get(key)), failures }
-}
-
-/**
- * Runs commands for different keys, and returns their results in the same order. Unlike `executeMany`, it applies
- * `failOpen` to each command, and replaces each remaining failure with the result of `onError`. The commands are steps
- * of a call in flight, so they also run while the client is closing.
- */
-export async function runAll<C extends Command, R>(
-  engine: Engine,
-  commands: readonly C[],
-  settings: CallSettings,
-  decoder: ResultDecoder<C, R> & { readonly onError: (error: RingholdError) => R },
-): Promise<R[]> {
-  const { read, whenUnreachable, onError } = decoder
-  const recover = (error: unknown) => {
-    try {
-      return engine.failOpen(error, whenUnreachable, { ack: 'all', failOpen: settings.failOpen })
-    } catch {
-      if (!(error instanceof RingholdError)) throw error
-      return onError(error)
-    }
-  }
-  if (commands.length === 0) return []
-  try {
-    if (commands.length === 1) return [await engine.step(commands[0] as C, settings, decoder)]
-    engine.beginStep()
-    const execute = () => executeMany(engine, commands, { settings, read })
-    const { values, failures } = await (isTraced() ? traced(commands, execute) : execute())
-    return commands.map(({ key }, at) => (failures.has(key) ? recover(failures.get(key)) : (values[at] as R)))
-  } catch (error) {
-    const result = recover(error)
-    return commands.map(() => result)
-  }
 }
 
 function lastOfEachKey<C extends Command>(commands: readonly C[]): readonly C[] {

@@ -3,67 +3,55 @@
  * when their signal is aborted, or when the client is destroyed.
  */
 import type { CallSettings } from '../call-options.ts'
-import type { Availability } from '../fleet/availability.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
-import type { Runtime } from '../time/timers.ts'
+import type { RecoveryParts } from './recovery.ts'
 
-interface PlainCaller {
-  readonly runtime: Runtime
+export interface PlainCaller extends RecoveryParts {
   readonly deadlines: Deadlines
-  readonly availability: Availability
   readonly isDestroyed: boolean
   whenConnected(): Promise<void>
 }
 
-export class PlainCalls {
-  readonly #client: PlainCaller
-
-  constructor(client: PlainCaller) {
-    this.#client = client
-  }
-
-  /**
-   * Connects the client and runs `work`, which must reject with `RINGHOLD_TIMEOUT` when the signal passed to it is
-   * aborted. The caller counts the call as a whole call, so that `close` waits for it.
-   */
-  async run<T>({ timeoutMs, signal }: CallSettings, work: (ended: AbortSignal) => Promise<T>): Promise<T> {
-    const client = this.#client
-    const ended = new AbortController()
-    const alarm = new Alarm(() => ended.abort())
-    try {
-      signal?.throwIfAborted()
-      client.deadlines.add(alarm, timeoutMs, client.runtime.now())
-      if (signal) onAbort(signal, alarm.expire)
-      await Promise.race([
-        this.#whenReachable(),
-        new Promise((resolve) => ended.signal.addEventListener('abort', resolve)),
-      ])
-      if (ended.signal.aborted) {
-        const detail = `no node sent its topology within ${timeoutMs} ms`
-        throw new RingholdError('RINGHOLD_TIMEOUT', { detail, executed: 'no' })
-      }
-      return await work(ended.signal)
-    } catch (error) {
-      if (ended.signal.aborted) this.#throwIfEnded(signal)
-      throw error
-    } finally {
-      client.deadlines.remove(alarm)
-      if (signal) offAbort(signal, alarm.expire)
-    }
-  }
-
-  async #whenReachable(): Promise<void> {
-    const { availability, isDestroyed } = this.#client
-    const error = availability.isOutage && !isDestroyed ? await availability.confirmOutage() : undefined
-    if (error === undefined) return this.#client.whenConnected()
-    await availability.yieldIfDue()
-    throw error
-  }
-
-  #throwIfEnded(signal: AbortSignal | undefined): void {
+/**
+ * Connects the client and runs `work`, which must reject with `RINGHOLD_TIMEOUT` when the signal passed to it is
+ * aborted. The caller counts the call as a whole call, so that `close` waits for it.
+ */
+export async function runPlain<T>(
+  client: PlainCaller,
+  { timeoutMs, signal }: CallSettings,
+  work: (ended: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const ended = new AbortController()
+  const alarm = new Alarm(() => ended.abort())
+  try {
     signal?.throwIfAborted()
-    if (this.#client.isDestroyed) throw new RingholdError('RINGHOLD_CLOSED')
+    client.deadlines.add(alarm, timeoutMs, client.runtime.now())
+    if (signal) onAbort(signal, alarm.expire)
+    await Promise.race([
+      whenReachable(client),
+      new Promise((resolve) => ended.signal.addEventListener('abort', resolve)),
+    ])
+    if (ended.signal.aborted) {
+      const detail = `no node sent its topology within ${timeoutMs} ms`
+      throw new RingholdError('RINGHOLD_TIMEOUT', { detail, executed: 'no' })
+    }
+    return await work(ended.signal)
+  } catch (error) {
+    if (!ended.signal.aborted) throw error
+    signal?.throwIfAborted()
+    throw client.isDestroyed ? new RingholdError('RINGHOLD_CLOSED') : error
+  } finally {
+    client.deadlines.remove(alarm)
+    if (signal) offAbort(signal, alarm.expire)
   }
+}
+
+async function whenReachable(client: PlainCaller): Promise<void> {
+  const { availability, isDestroyed } = client
+  const error = availability.isOutage && !isDestroyed ? await availability.confirmOutage() : undefined
+  if (error === undefined) return client.whenConnected()
+  await availability.yieldIfDue()
+  throw error
 }

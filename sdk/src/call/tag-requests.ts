@@ -1,18 +1,24 @@
 /** The HTTP requests that invalidate tags. */
-import type { Engine } from '../engine.ts'
+
 import { encodeTag } from '../protocol/index.ts'
 import { sendToAnyNode } from './any-node.ts'
+import type { PlainCaller } from './plain-calls.ts'
 
 /** The maximum length of the tag list in one request path. Nodes accept request heads of up to 16 KiB. */
 const pathCharsMax = 8_000
 /** The shortest timeout of a retry in the background. With a very short one, it could block its cache forever. */
 const lateTimeoutMs = 2_000
 
-/** Retries an invalidation that has failed open, and rejects if it fails again. */
-export async function invalidateLate(engine: Engine, cache: string, tags: readonly string[]): Promise<void> {
-  const settings = { timeoutMs: Math.max(lateTimeoutMs, engine.settings.timeoutMs), signal: undefined, failOpen: true }
+/** Retries an invalidation that has failed open, with the client's timeout of `ms`. Rejects if it fails again. */
+export async function invalidateLate(
+  client: PlainCaller,
+  cache: string,
+  tags: readonly string[],
+  ms: number,
+): Promise<void> {
+  const settings = { timeoutMs: Math.max(lateTimeoutMs, ms), signal: undefined, failOpen: true }
   for (const path of tagPathsOf(cache, tags))
-    await sendToAnyNode(engine, { method: 'POST', cache, path, headers: {}, settings })
+    await sendToAnyNode(client, { method: 'POST', cache, path, headers: {}, settings })
 }
 
 /** Returns the paths that invalidate the tags. A long list of tags is split across several requests. */

@@ -12,11 +12,10 @@
  */
 
 import { Task } from '../call/deadlocks.ts'
-import { runAll } from '../call/multi-key-call.ts'
-import type { ResultDecoder } from '../call/result-decoder.ts'
+import { settingsAfterWait } from '../call/delayed-calls.ts'
 import { type CacheSettings, type CallOptions, checkNames, checkTimeoutMs, givenSettings } from '../call-options.ts'
 import { copyOfEncoded, type Encoded, jsonType, lacksCodecFor } from '../codecs/codec.ts'
-import { type CacheContext, getWithTagsCommand, listOf } from '../commands.ts'
+import { getWithTagsCommand, listOf } from '../commands.ts'
 import type { Engine } from '../engine.ts'
 import { frozen } from '../near-cache/near-cache.ts'
 import { badOption } from '../protocol/bad-option.ts'
@@ -30,13 +29,21 @@ import {
   RingholdError,
   type Version,
 } from '../protocol/index.ts'
+import type { ResultDecoder } from '../result-decoder.ts'
 import { type Abortable, untilAborted } from '../time/aborts.ts'
 import type { Runtime, Timer } from '../time/timers.ts'
 import type { ReadOutcome } from '../tracing/channels.ts'
-import { settingsAfterWait } from '../validation/delayed-calls.ts'
 import type { Validator, Verdict } from '../validation/validator.ts'
 import { loadBatch } from './batch-loader.ts'
-import { isNull, type LoadRequest, type LoadSettings, loadAll, loadMsOf, type MissingKey } from './load.ts'
+import {
+  isNull,
+  type LoadingCache,
+  type LoadRequest,
+  type LoadSettings,
+  loadAll,
+  loadMsOf,
+  type MissingKey,
+} from './load.ts'
 import { ReadLease } from './read-lease.ts'
 import { type Flight, type LoadFailure, type LoadResult, nextTime, type Reader } from './singleflight.ts'
 
@@ -146,7 +153,7 @@ interface RequestedKey {
 
 /** Returns the cached value of a key. On a miss, it loads the value, stores it and returns it. */
 export async function getOrSet<T, Args extends unknown[]>(
-  context: CacheContext,
+  context: LoadingCache,
   key: string,
   load: (context: LoadContext) => T | Promise<T>,
   { options, args }: { readonly options: LoadOptions<T, Args>; readonly args: Args },
@@ -160,7 +167,7 @@ export async function getOrSet<T, Args extends unknown[]>(
   const nearEntry = settings.call.signal?.aborted ? undefined : near?.find(command.key)
   const found = nearEntry && decoder.read(nearEntry, command)
   if (context.validator === undefined && isWithin(found, 0)) return valueIn(found) as T
-  const requested: RequestedKey = { key, command, reader: engine.loads.enter(command), found }
+  const requested: RequestedKey = { key, command, reader: context.loads.enter(command), found }
   engine.wholeCalls.enter()
   try {
     try {
@@ -176,14 +183,14 @@ export async function getOrSet<T, Args extends unknown[]>(
     const values = await caller.valuesOf([requested])
     return values.get(key) as T
   } finally {
-    leave(engine, requested)
+    leave(context, requested)
     engine.wholeCalls.leave()
   }
 }
 
 /** Returns the values of the keys in their order. It loads the missing ones together and stores them. */
 export async function getOrSetMany<T>(
-  context: CacheContext,
+  context: LoadingCache,
   keys: Iterable<string>,
   loadMissing: (keys: string[], context: LoadContext) => LoadedValues<T> | Promise<LoadedValues<T>>,
   options: LoadOptions<T, [key: string]>,
@@ -204,7 +211,7 @@ export async function getOrSetMany<T>(
   }
   const caller = new Caller({ context, settings, load, isBatch: true }, nextTime())
   const requested = commands.map(
-    ({ key, command }): RequestedKey => ({ key, command, reader: engine.loads.enter(command), found: undefined }),
+    ({ key, command }): RequestedKey => ({ key, command, reader: context.loads.enter(command), found: undefined }),
   )
   engine.wholeCalls.enter()
   try {
@@ -212,19 +219,20 @@ export async function getOrSetMany<T>(
     const values = await caller.valuesOf(requested)
     return allKeys.map((key) => values.get(key) as T)
   } finally {
-    for (const each of requested) leave(engine, each)
+    for (const each of requested) leave(context, each)
     engine.wholeCalls.leave()
   }
 }
 
 /** Returns the get for a key. Among a client's concurrent reads of the key, the first one also requests the lease. */
-function readOf({ engine, near }: CacheContext, settings: LoadSettings, { command, reader }: RequestedKey): GetCommand {
+function readOf(context: LoadingCache, settings: LoadSettings, { command, reader }: RequestedKey): GetCommand {
   const { cache, key } = command
-  if (engine.loads.needsLease(reader)) engine.loads.addLease(reader, new ReadLease(engine, command, loadMsOf(settings)))
+  const { engine, near, loads } = context
+  if (loads.needsLease(reader)) loads.addLease(reader, new ReadLease(engine, command, loadMsOf(settings)))
   return { type: 'get', cache, key, isWhole: true, watch: near?.watch(key), leasing: reader.lease }
 }
 
-function leave({ loads }: Engine, { reader, found }: RequestedKey): void {
+function leave({ loads }: LoadingCache, { reader, found }: RequestedKey): void {
   loads.dropLease(reader, found === undefined)
   loads.leave(reader)
 }
@@ -304,7 +312,7 @@ class Caller {
     const commands = remote.map((requested) => readOf(context, settings, requested))
     const onError = (error: unknown) => readFailed(engine, error)
     const found = await engine.delayed.inOrder(commands, settings.call, (givenUp) =>
-      runAll(engine, commands, settingsAfterWait(settings.call, givenUp), {
+      engine.stepAll(commands, settingsAfterWait(settings.call, givenUp), {
         ...(near?.caching(decoder) ?? decoder),
         onError,
       }),
@@ -316,7 +324,7 @@ class Caller {
   /** Returns each key's value: the one that the cache read found if it is usable, and otherwise a newly loaded one. */
   async valuesOf(keys: readonly RequestedKey[]): Promise<ReadonlyMap<string, unknown>> {
     const { context, settings } = this.#request
-    const { loads } = context.engine
+    const { loads } = context
     try {
       for (let unresolved = keys; ; ) {
         const mayBeNested = Task.isAnyRunning
@@ -328,7 +336,7 @@ class Caller {
         if (this.#values.size === keys.length) return this.#values
         unresolved = unresolved.filter(({ key }) => !this.#values.has(key))
         for (const requested of unresolved) {
-          leave(context.engine, requested)
+          leave(context, requested)
           requested.reader = loads.enter(requested.command)
         }
         // Do not read a key again if its node was unreachable, because that would only delay loading it.
@@ -346,7 +354,7 @@ class Caller {
   #join(keys: readonly RequestedKey[]): LoadWait[] {
     const { context, settings } = this.#request
     const { staleMs, staleIfErrorMs, errorBackoffMs, tags } = settings
-    const { loads } = context.engine
+    const { loads } = context
     const waits: LoadWait[] = []
     const missing: MissingKey[] = []
     for (const requested of keys) {
@@ -494,7 +502,7 @@ async function validate(
  * Freezes a JSON value if a near cache is enabled, for consistency with near cache hits. Those are frozen unless the
  * cache has a schema.
  */
-function shared({ near, validator }: CacheContext, value: unknown, contentType: string): unknown {
+function shared({ near, validator }: LoadingCache, value: unknown, contentType: string): unknown {
   const isShared = near !== undefined && validator === undefined && contentType === jsonType
   return isShared && !Object.isFrozen(value) ? frozen(value) : value
 }
@@ -509,9 +517,9 @@ function readFailed(engine: Engine, error: unknown): 'unreachable' {
   return 'unreachable'
 }
 
-const decoders = new WeakMap<CacheContext, ResultDecoder<GetCommand, Found>>()
+const decoders = new WeakMap<LoadingCache, ResultDecoder<GetCommand, Found>>()
 
-function cachedValueDecoder(context: CacheContext): ResultDecoder<GetCommand, Found> {
+function cachedValueDecoder(context: LoadingCache): ResultDecoder<GetCommand, Found> {
   let decoder = decoders.get(context)
   if (decoder === undefined) {
     decoder = newDecoder(context)
@@ -520,7 +528,7 @@ function cachedValueDecoder(context: CacheContext): ResultDecoder<GetCommand, Fo
   return decoder
 }
 
-function newDecoder(context: CacheContext): ResultDecoder<GetCommand, Found> {
+function newDecoder(context: LoadingCache): ResultDecoder<GetCommand, Found> {
   const read = (outcome: OutcomeOf<GetCommand>): Found => {
     if (outcome.type === 'miss') return undefined
     if (outcome.contentType === lockType) return 'locked'

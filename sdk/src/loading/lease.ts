@@ -8,7 +8,6 @@
  * lease, so with those nodes the other clients do not store their values.
  */
 
-import { runAll } from '../call/multi-key-call.ts'
 import type { Engine } from '../engine.ts'
 import {
   type Condition,
@@ -46,7 +45,7 @@ export async function sendLeases(
     return undefined
   }
   const call = { timeoutMs, signal: undefined, failOpen: false }
-  const errors = await runAll(engine, commands, call, { read, whenUnreachable: undefined, onError: (error) => error })
+  const errors = await engine.stepAll(commands, call, { read, whenUnreachable: undefined, onError: (error) => error })
   for (const at of open.values()) onReply(errors[at] as RingholdError, at)
   open.clear()
 }

@@ -14,12 +14,12 @@
  * caller, so every function further down the path would be compiled again.
  */
 
+import type { CacheContext } from '../cache-context.ts'
 import { Task } from '../call/deadlocks.ts'
-import { multiKeyInFlightMax, runAll } from '../call/multi-key-call.ts'
+import { multiKeyInFlightMax } from '../call/multi-key-call.ts'
 import type { CallSettings } from '../call-options.ts'
 import { type Codec, checkSize, copyOfEncoded, type Encoded, encode, jsonType } from '../codecs/codec.ts'
 import { checkAwaited } from '../codecs/json.ts'
-import type { CacheContext } from '../commands.ts'
 import type { Engine } from '../engine.ts'
 import {
   checkTtlMs,
@@ -43,9 +43,14 @@ import {
   type Flight,
   type LoadFailure,
   type LoadResult,
+  type Loads,
   nextTime,
   type RequestedLease,
 } from './singleflight.ts'
+
+export interface LoadingCache extends CacheContext {
+  readonly loads: Loads
+}
 
 /** The options of `getOrSet`, with defaults applied. Functions receive the loaded value and its key. */
 export interface LoadSettings {
@@ -63,7 +68,7 @@ export interface LoadSettings {
 
 /** One call of `getOrSet` or `getOrSetMany`. */
 export interface LoadRequest {
-  readonly context: CacheContext
+  readonly context: LoadingCache
   readonly settings: LoadSettings
   /** Whether the call is `getOrSetMany`, whose loader can fail because of any of its keys. */
   readonly isBatch: boolean
@@ -384,7 +389,7 @@ function fail(request: LoadRequest, loads: readonly Load[], error: unknown, caus
   void sendLeases(engine, releases, settings.call.timeoutMs)
   const stale = loads.filter(({ canServeStale }) => canServeStale)
   if (settings.errorBackoffMs > 0)
-    for (const { command, version } of stale) engine.loads.noteFailure(command, version as Version)
+    for (const { command, version } of stale) request.context.loads.noteFailure(command, version as Version)
   if (stale.length > 0) {
     const detail = `reloading ${namesOf(stale)} failed`
     engine.events.emit('error', new RingholdError('RINGHOLD_LOAD_FAILED', { detail, cause: error }))
@@ -453,8 +458,7 @@ async function store(request: LoadRequest, loaded: readonly Loaded[]): Promise<v
   const commands: (SetCommand | DeleteCommand)[] = []
   for (const { load, write } of loaded) if (write !== undefined && !load.flight.isSuperseded) commands.push(write)
   const sentAt = nextTime()
-  const results = await runAll(
-    engine,
+  const results = await engine.stepAll(
     commands,
     { timeoutMs: settings.call.timeoutMs, failOpen: true, signal: undefined },
     {
@@ -482,7 +486,7 @@ async function store(request: LoadRequest, loaded: readonly Loaded[]): Promise<v
 /** Emits an error for the loads whose key has moved to another coordinator. */
 async function reportMoved(engine: Engine, loads: readonly Load[]): Promise<void> {
   // A previous coordinator forwards the write, so the reply can arrive before the client has fetched the new ring.
-  if (!loads.some(({ lease }) => lease.hasMoved)) await engine.afterPendingRefresh()
+  if (!loads.some(({ lease }) => lease.hasMoved)) await engine.refresher.afterPendingFetch()
   const moved = loads.filter(({ lease }) => lease.hasMoved)
   if (moved.length === 0) return
   const detail = `${namesOf(moved)} moved to another node during the load`

@@ -65,7 +65,7 @@ export class Holder {
   }
 
   #confirm(sentMs: number): void {
-    const { clock } = this.#lock.engine.locks
+    const { clock } = this.#lock.locks
     this.#confirmedMs = sentMs
     this.#lastFailure = undefined
     this.#cancelExpiry()
@@ -74,12 +74,12 @@ export class Holder {
 
   #checkExpiry(): void {
     if (this.#ended.signal.aborted) return
-    if (this.#lock.engine.locks.clock.now() >= this.#confirmedMs + this.#lock.trustedMs) this.#expire()
+    if (this.#lock.locks.clock.now() >= this.#confirmedMs + this.#lock.trustedMs) this.#expire()
   }
 
   #expire(): void {
-    const { name, settings, engine } = this.#lock
-    const ageMs = Math.round(engine.locks.clock.now() - this.#confirmedMs)
+    const { name, settings, locks } = this.#lock
+    const ageMs = Math.round(locks.clock.now() - this.#confirmedMs)
     const detail = `${name} was not renewed for ${ageMs} ms, and its TTL is ${settings.ttlMs} ms`
     this.lose(new RingholdError('RINGHOLD_LOCK_LOST', { detail, cause: this.#lastFailure }))
   }
@@ -90,7 +90,7 @@ export class Holder {
   }
 
   async #keepRenewing(): Promise<void> {
-    const { locks, events } = this.#lock.engine
+    const { locks, engine } = this.#lock
     const { signal } = this.#ended
     const everyMs = this.#lock.settings.ttlMs / renewalsPerTtl
     for (let pauseMs = 0; ; pauseMs = Math.min(retryMsMax, everyMs / 10)) {
@@ -105,13 +105,13 @@ export class Holder {
         // A write with too few copies has changed the version, but does not count as a renewal.
         if (failure.code === 'RINGHOLD_TOO_FEW_COPIES') this.#version = failure.facts.version as Version
         this.#lastFailure = failure
-        events.report(failure)
+        engine.events.report(failure)
       }
     }
   }
 
   async #renew(signal: AbortSignal): Promise<void> {
-    const sentMs = this.#lock.engine.locks.clock.now()
+    const sentMs = this.#lock.locks.clock.now()
     const result = await this.#lock.write(this.#id, this.#version, signal)
     if (signal.aborted) return
     if (result.stored) {

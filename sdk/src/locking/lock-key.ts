@@ -6,7 +6,6 @@
  */
 
 import { keyIdOf } from '../call/key-order.ts'
-import type { ResultDecoder } from '../call/result-decoder.ts'
 import type { CallSettings } from '../call-options.ts'
 import { formType } from '../codecs/codec.ts'
 import { deleteCommand, getWithTagsCommand, setCommand, type Target } from '../commands.ts'
@@ -22,12 +21,21 @@ import {
   RingholdError,
   type Version,
 } from '../protocol/index.ts'
+import type { ResultDecoder } from '../result-decoder.ts'
 import { type SetResult, setDecoder } from '../results.ts'
 import { turnDecoder } from '../updating/turn.ts'
 import type { LockSettings } from './lock-queue.ts'
+import type { Locks } from './locks.ts'
 
 /** The parts of the client that locks use. */
-export type LockEngine = Pick<Engine, 'step' | 'locks' | 'wholeCalls' | 'events' | 'isDestroyed'>
+export type LockEngine = Pick<Engine, 'step' | 'wholeCalls' | 'events' | 'isDestroyed'>
+
+export interface LockingCache {
+  readonly target: Target
+  readonly engine: LockEngine
+  readonly locks: Locks
+  readonly settings: CallSettings
+}
 
 /** A confirmed write of a lock. */
 export interface Grant {
@@ -71,6 +79,7 @@ const removalDecoder: ResultDecoder<DeleteCommand, boolean> = {
 
 export class LockKey {
   readonly engine: LockEngine
+  readonly locks: Locks
   readonly settings: LockSettings
   readonly keyId: string
   /** The lock's name in error messages. */
@@ -82,10 +91,11 @@ export class LockKey {
   readonly #get: GetCommand
 
   /** Throws RINGHOLD_BAD_KEY. */
-  constructor(engine: LockEngine, target: Target, key: string, settings: LockSettings) {
+  constructor({ engine, locks, target }: LockingCache, key: string, settings: LockSettings) {
     this.#get = getWithTagsCommand(target, key)
     this.keyId = keyIdOf(this.#get)
     this.engine = engine
+    this.locks = locks
     this.settings = settings
     this.name = `the lock ${JSON.stringify(key.slice(0, 80))}`
     this.trustedMs = trustedShare * settings.ttlMs
@@ -99,7 +109,7 @@ export class LockKey {
    * reached.
    */
   async acquire(signal: AbortSignal): Promise<Grant | string> {
-    const { clock, abandoned } = this.engine.locks
+    const { clock, abandoned } = this.locks
     let lateMs: number | undefined
     for (let round = 0; round < roundsMax; round++) {
       signal.throwIfAborted()
@@ -203,18 +213,18 @@ export class LockKey {
    * Removes a holder's lock in the background, so that other callers need not wait for it to expire. `deadlineMs` is
    * the time until which an unanswered write of the lock can still take effect.
    */
-  abandon(id: string, deadlineMs = this.engine.locks.clock.now()): void {
-    const { abandoned } = this.engine.locks
+  abandon(id: string, deadlineMs = this.locks.clock.now()): void {
+    const { abandoned } = this.locks
     abandoned.add(id)
     void this.#cleanUp(id, deadlineMs).finally(() => abandoned.delete(id))
   }
 
   async #cleanUp(id: string, deadlineMs: number): Promise<void> {
-    const { locks, wholeCalls } = this.engine
+    const { locks, engine } = this
     const expiredMs = Math.max(deadlineMs, locks.clock.now()) + this.settings.ttlMs
     while (!this.engine.isDestroyed && locks.clock.now() < expiredMs) {
       const isPastDeadline = locks.clock.now() >= deadlineMs
-      const isRemoved = await wholeCalls.run(() => this.#remove(id, undefined)).catch(() => undefined)
+      const isRemoved = await engine.wholeCalls.run(() => this.#remove(id, undefined)).catch(() => undefined)
       if (isRemoved || (isRemoved === false && isPastDeadline)) return
       await locks.sleep(cleanUpEveryMs)
     }

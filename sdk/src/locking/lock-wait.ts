@@ -37,7 +37,7 @@ export class LockWait {
   /** Enters the client's queue. The caller must call `leave`. */
   constructor(lock: LockKey, waitMs: number, signal: AbortSignal) {
     this.#lock = lock
-    this.#locks = lock.engine.locks
+    this.#locks = lock.locks
     this.#signal = signal
     this.#endMs = this.#locks.clock.now() + waitMs
     this.#queue = this.#locks.queueOf(lock.keyId)

@@ -48,7 +48,7 @@ export class Locks {
     return queue
   }
 
-  notifyClose(): void {
+  close(): void {
     for (const listener of [...this.closeListeners]) listener(new RingholdError('RINGHOLD_CLOSED'))
   }
 

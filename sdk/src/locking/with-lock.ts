@@ -2,13 +2,13 @@
  * Implements `withLock`. This file validates the options, runs the job, and decides what the caller gets.
  * lock-wait.ts waits for the lock, lock-key.ts has the commands, and holder.ts renews the lock.
  */
-import { type CallOptions, type CallSettings, checkNames, checkTimeoutMs, givenSettings } from '../call-options.ts'
-import { minCopiesOf, type Target } from '../commands.ts'
+import { type CallOptions, checkNames, checkTimeoutMs, givenSettings } from '../call-options.ts'
+import { minCopiesOf } from '../commands.ts'
 import { badOption } from '../protocol/bad-option.ts'
 import { checkTtlMs, RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import { Holder } from './holder.ts'
-import { type LockEngine, LockKey } from './lock-key.ts'
+import { type LockingCache, LockKey } from './lock-key.ts'
 import { LockWait } from './lock-wait.ts'
 
 /**
@@ -52,7 +52,7 @@ const defaultTtlMs = 30_000
 
 /** Runs a job under a lock, unless another caller holds the lock for all of `waitMs`. */
 export async function withLock<T>(
-  context: { readonly engine: LockEngine; readonly target: Target; readonly settings: CallSettings },
+  context: LockingCache,
   key: string,
   job: (context: LockContext) => T | Promise<T>,
   options: LockOptions,
@@ -65,8 +65,8 @@ export async function withLock<T>(
   checkTtlMs(ttlMs, Date.now)
   checkTimeoutMs(ttlMs, 'ttlMs')
   if (waitMs !== 0) checkTimeoutMs(waitMs, 'waitMs')
-  const { engine, target } = context
-  const lock = new LockKey(engine, target, key, { ttlMs, timeoutMs, minCopies })
+  const { engine, locks } = context
+  const lock = new LockKey(context, key, { ttlMs, timeoutMs, minCopies })
   signal?.throwIfAborted()
 
   const abort = new AbortController()
@@ -78,7 +78,7 @@ export async function withLock<T>(
     abort.abort(error)
   }
   if (signal !== undefined) onAbort(signal, onCallerAbort)
-  engine.locks.closeListeners.add(onClose)
+  locks.closeListeners.add(onClose)
   const wait = new LockWait(lock, waitMs, abort.signal)
   try {
     const grant = await wait.take()
@@ -89,7 +89,7 @@ export async function withLock<T>(
     }
     holder = new Holder(lock, grant, abort, () => wait.leave())
     const [outcome] = await Promise.allSettled([
-      runAs(engine, grant.id, () => job({ signal: abort.signal, fence: grant.version })),
+      runAs(lock, grant.id, () => job({ signal: abort.signal, fence: grant.version })),
     ])
     // A job that was asked to stop may have returned with half of its work done.
     const wasAborted = abort.signal.aborted
@@ -101,7 +101,7 @@ export async function withLock<T>(
   } finally {
     wait.leave()
     if (signal !== undefined) offAbort(signal, onCallerAbort)
-    engine.locks.closeListeners.delete(onClose)
+    locks.closeListeners.delete(onClose)
   }
 }
 
@@ -110,8 +110,8 @@ export async function withLock<T>(
  * async stack trace that the holder is waiting for it, as in deadlocks.ts. A task of that file would also make every
  * `update` read its stack trace for as long as the job runs.
  */
-async function runAs<T>({ locks, wholeCalls }: LockEngine, id: string, job: () => T | Promise<T>): Promise<T> {
-  const named = Object.defineProperty(async () => await wholeCalls.within(job), 'name', { value: id })
+async function runAs<T>({ locks, engine }: LockKey, id: string, job: () => T | Promise<T>): Promise<T> {
+  const named = Object.defineProperty(async () => await engine.wholeCalls.within(job), 'name', { value: id })
   locks.running.add(id)
   try {
     return await named()

@@ -10,7 +10,6 @@
  * Once it is full, it admits only the values of keys that were also read recently (doorkeeper.ts).
  */
 import { LRUCache } from 'lru-cache'
-import type { ResultDecoder } from '../call/result-decoder.ts'
 import type { CallSettings, NearCacheOptions } from '../call-options.ts'
 import { isSharedType } from '../codecs/codec.ts'
 import {
@@ -22,6 +21,7 @@ import {
   type Version,
   type Watching,
 } from '../protocol/index.ts'
+import type { ResultDecoder } from '../result-decoder.ts'
 import type { Runtime } from '../time/timers.ts'
 import { isTraced, nearCacheChannel, traceNearHits } from '../tracing/channels.ts'
 import type { InvalidationStream } from '../transport/invalidation-stream.ts'

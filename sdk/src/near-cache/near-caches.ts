@@ -7,7 +7,8 @@
  */
 
 import type { NearCacheOptions } from '../call-options.ts'
-import { checkTtlMs, RingholdError, tagHashSeed, tagsIn } from '../protocol/index.ts'
+import { badOption } from '../protocol/bad-option.ts'
+import { checkTtlMs, tagHashSeed, tagsIn } from '../protocol/index.ts'
 import { hash32, hash32Bytes } from '../ring/index.ts'
 import type { Runtime } from '../time/timers.ts'
 import { NearCache, type NearCacheDependencies, type NearCacheSettings } from './near-cache.ts'
@@ -171,8 +172,4 @@ function nearCacheSettingsOf(options: NearCacheOptions): NearCacheSettings {
   }
   checkTtlMs(ttlMs, Date.now)
   return { bytesMax, ttlMs }
-}
-
-function badOption(detail: string): RingholdError {
-  return new RingholdError('RINGHOLD_BAD_OPTION', { detail })
 }

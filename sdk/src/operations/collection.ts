@@ -1,6 +1,8 @@
 /** What the handles of hashes, sets and sorted sets share: their key, their options and the results of their writes. */
+
+import type { CacheContext } from '../cache-context.ts'
 import { type CallOptions, type CallSettings, checkNames, givenSettings, noOptions } from '../call-options.ts'
-import { type CacheContext, listOf, minCopiesOf, storedKeyOf } from '../commands.ts'
+import { listOf, minCopiesOf, storedKeyOf } from '../commands.ts'
 import { badOption } from '../protocol/bad-option.ts'
 import { checkTtlMs, ifElementOption, type Operation, type OperationType, packTags } from '../protocol/index.ts'
 import { type OperationCall, sendWrite, writeDecoder } from './send.ts'

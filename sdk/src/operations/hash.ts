@@ -1,6 +1,7 @@
 /** The handle of a hash. */
+
+import type { CacheContext } from '../cache-context.ts'
 import { type CallOptions, noOptions } from '../call-options.ts'
-import type { CacheContext } from '../commands.ts'
 import { badOption } from '../protocol/bad-option.ts'
 import { quoted } from '../protocol/element-names.ts'
 import { RingholdError } from '../protocol/index.ts'

@@ -1,8 +1,10 @@
 /** The handle of a rate limiter, and the HTTP headers for its results. */
-import { keyBusyRetryMs, type ResultDecoder } from '../call/result-decoder.ts'
+
+import type { CacheContext } from '../cache-context.ts'
 import { type CallOptions, type CallSettings, checkNames, givenSettings, noOptions } from '../call-options.ts'
-import { type CacheContext, type CountedSet, deleteCommand, minCopiesOf, storedKeyOf } from '../commands.ts'
+import { type CountedSet, deleteCommand, minCopiesOf, storedKeyOf } from '../commands.ts'
 import { checkOperation, RingholdError } from '../protocol/index.ts'
+import { keyBusyRetryMs, type ResultDecoder } from '../result-decoder.ts'
 import { deleteDecoder } from '../results.ts'
 import { readNames, unchanged } from './collection.ts'
 import { sendRead, sendWrite, writeDecoder } from './send.ts'

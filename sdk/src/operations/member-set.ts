@@ -1,6 +1,7 @@
 /** The handle of a set. */
+
+import type { CacheContext } from '../cache-context.ts'
 import { type CallOptions, noOptions } from '../call-options.ts'
-import type { CacheContext } from '../commands.ts'
 import {
   type ChangeOptions,
   type ChangeResult,

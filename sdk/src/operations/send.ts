@@ -2,9 +2,10 @@
  * Sends typed operations. One that reads is a `get`, and one that writes is a `set`, so they are routed, ordered, retried
  * and traced like those commands.
  */
-import type { ResultDecoder } from '../call/result-decoder.ts'
+
+import type { CacheContext } from '../cache-context.ts'
 import type { CallSettings } from '../call-options.ts'
-import type { CacheContext, CountedSet } from '../commands.ts'
+import type { CountedSet } from '../commands.ts'
 import {
   elementBytesOf,
   encodeOperation,
@@ -18,6 +19,7 @@ import {
   readOperationResult,
   type TypedRequest,
 } from '../protocol/index.ts'
+import type { ResultDecoder } from '../result-decoder.ts'
 import { checkCopies } from '../results.ts'
 
 /** A stored key, and the settings of one call on it. */
@@ -58,7 +60,7 @@ export function sendWrite<Result>(
   const value = typed.request
   const command: CountedSet = { type: 'set', cache: target.cache, key, value, contentType: '', typed, minCopies }
   engine.admit()
-  engine.loads.supersede(command)
+  context.loads.supersede(command)
   return engine.step(command, settings, decoder)
 }
 

@@ -1,20 +1,12 @@
 /** Chooses the node for a client's pub/sub connection, and opens the connection. */
-import type { Fleet } from '../fleet/fleet.ts'
+import type { Engine } from '../engine.ts'
 import { shuffled } from '../fleet/fleet-search.ts'
-import type { TopologyRefresher } from '../fleet/topology-refresher.ts'
-import type { Settings } from '../options.ts'
 import { channelProtocol, headerNames, RingholdError } from '../protocol/index.ts'
-import type { Runtime } from '../time/timers.ts'
 import { connectionFailure } from '../transport/attempt.ts'
-import { type Authenticator, unauthorized } from '../transport/credentials.ts'
+import { unauthorized } from '../transport/credentials.ts'
 import { type Opened, type Upgraded, upgradeWith } from '../transport/upgrade.ts'
 
 export interface DialOptions {
-  readonly runtime: Runtime
-  readonly fleet: Fleet
-  readonly refresher: TopologyRefresher
-  readonly settings: Settings
-  readonly credentialsFor: (url: string) => Authenticator
   readonly signal: AbortSignal
   /** The address of the previous connection, which is tried last. */
   readonly previous: string | undefined
@@ -26,11 +18,11 @@ export interface DialOptions {
  * Tries one node after the other. Returns undefined once a connection is open, and otherwise the reason, which is
  * retryable unless the nodes have refused this client.
  */
-export async function dial(options: DialOptions): Promise<RingholdError | undefined> {
-  const { settings, signal } = options
+export async function dial(engine: Engine, options: DialOptions): Promise<RingholdError | undefined> {
+  const [{ settings }, { signal }] = [engine, options]
   const errors: RingholdError[] = []
-  for (const url of candidatesOf(options)) {
-    const upgraded = await open(url, options)
+  for (const url of candidatesOf(engine, options)) {
+    const upgraded = await open(engine, url, signal)
     if (upgraded.type === 'upgraded') {
       options.onOpen(url, upgraded)
       return undefined
@@ -53,12 +45,10 @@ export async function dial(options: DialOptions): Promise<RingholdError | undefi
  * Opens a connection to a node of the client's fleet. A node of version 0.4.0 ignores the fleet's ID and does not say
  * its name on this connection, so its topology is checked first.
  */
-async function open(
-  url: string,
-  { fleet, refresher, settings, credentialsFor, signal }: DialOptions,
-): Promise<Upgraded> {
+async function open(engine: Engine, url: string, signal: AbortSignal): Promise<Upgraded> {
+  const { fleet, refresher, settings } = engine
   const { connectTimeoutMs, tls } = settings
-  const credentials = credentialsFor(url)
+  const credentials = engine.credentialsFor(url)
   const request = { protocol: channelProtocol, connectTimeoutMs, signal, tls, reusesChunks: true }
   const upgraded = await upgradeWith(credentials, url, request)
   if (upgraded.type !== 'upgraded') return upgraded
@@ -73,7 +63,7 @@ async function open(
  * Returns the addresses to try: the members that are seeds, the other members, the other seeds, and those that fail.
  * The members' addresses come after the seeds while none of them is known to work, and are left out with a gateway.
  */
-function candidatesOf({ runtime, fleet, settings: { seeds }, previous }: DialOptions): string[] {
+function candidatesOf({ runtime, fleet, settings: { seeds } }: Engine, { previous }: DialOptions): string[] {
   const members = new Set(fleet.gateway === undefined ? fleet.urls.values() : [])
   const isDirectKnown = [...members].some((url) => fleet.endpoint(url).hasAnswered)
   const rankOf = (url: string): number => {

@@ -2,19 +2,16 @@
  * A client's publishing and subscribing. Both use one connection to one node, which is opened on first use and replaced
  * when the node says goodbye, falls silent or leaves the ring.
  */
+
+import type { InFlightLimit } from '../call/in-flight-limit.ts'
 import { type CallSettings, givenSettings, noOptions, timeoutMsMax } from '../call-options.ts'
-import type { Events } from '../events.ts'
-import type { Availability } from '../fleet/availability.ts'
-import type { Fleet } from '../fleet/fleet.ts'
-import type { TopologyRefresher } from '../fleet/topology-refresher.ts'
-import type { Settings } from '../options.ts'
+import type { Engine, Feature } from '../engine.ts'
 import { badOption } from '../protocol/bad-option.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
-import { Alarm, type Deadlines } from '../time/deadlines.ts'
-import { type Runtime, type Timer, Waiters } from '../time/timers.ts'
+import { Alarm } from '../time/deadlines.ts'
+import { type Timer, Waiters } from '../time/timers.ts'
 import { type PublishTrace, tracedPublish, traceFailedOpen } from '../tracing/channels.ts'
-import type { Authenticator } from '../transport/credentials.ts'
 import { backoffMs } from '../transport/stream-transport.ts'
 import { type AdapterAccess, inBackground } from './adapter-access.ts'
 import {
@@ -47,23 +44,6 @@ export interface PubSubStats {
   readonly gaps: number
 }
 
-/** The parts of a client that pub/sub uses. */
-export interface PubSubParts {
-  readonly runtime: Runtime
-  readonly settings: Settings
-  readonly fleet: Fleet
-  readonly refresher: TopologyRefresher
-  readonly availability: Availability
-  readonly credentialsFor: (url: string) => Authenticator
-  readonly deadlines: Deadlines
-  readonly events: Events
-  readonly clientId: number
-  /** Throws RINGHOLD_CLOSED if the client accepts no more calls. */
-  begin(): void
-  /** Returns if `failOpen` suppresses the error, and otherwise throws it. */
-  failOpen(error: unknown, settings: CallSettings): void
-}
-
 interface PublishSettings extends CallSettings {
   readonly trace?: PublishTrace
 }
@@ -71,9 +51,10 @@ interface PublishSettings extends CallSettings {
 /** A connection that has lasted this long is replaced without a backoff. */
 const stableMs = 1_000
 
-export class PubSub implements AdapterAccess {
+export class PubSub implements AdapterAccess, Feature {
   readonly publisher: Publisher
-  readonly #parts: PubSubParts
+  readonly inFlight: InFlightLimit
+  readonly #engine: Engine
   readonly #defaults: CallSettings
   readonly #topics: Topics
   readonly #abort = new AbortController()
@@ -97,10 +78,10 @@ export class PubSub implements AdapterAccess {
   /** Keeps the process alive while there are subscriptions. */
   #keepAlive: Timer | undefined
 
-  constructor(parts: PubSubParts) {
-    const { runtime, settings, deadlines } = parts
+  constructor(engine: Engine) {
+    const { runtime, settings, deadlines } = engine
     this.#backoff = new Waiters(runtime)
-    this.#parts = parts
+    this.#engine = engine
     this.#defaults = { timeoutMs: settings.timeoutMs, failOpen: settings.failOpen, signal: undefined }
     this.#topics = new Topics(runtime, settings.inFlightBytesMax, () => this.#moveIfLeaving())
     const link = () => {
@@ -110,6 +91,7 @@ export class PubSub implements AdapterAccess {
     const failOpen = this.#failPublishOpen.bind(this)
     const timeout = this.#timeout.bind(this)
     this.publisher = new Publisher({ runtime, deadlines, failOpen, link, timeout }, settings)
+    this.inFlight = this.publisher.limit
   }
 
   publish(channel: string, value: unknown, options: PublishOptions): Promise<number> {
@@ -117,8 +99,8 @@ export class PubSub implements AdapterAccess {
       checkChannel(channel)
       if (options !== noOptions) checkPublishOptions(options)
       const settings = options === noOptions ? this.#defaults : givenSettings(options, this.#defaults)
-      const encoded = encodeMessage(value, options.codec ?? this.#parts.settings.codec, options.contentType)
-      this.#parts.begin()
+      const encoded = encodeMessage(value, options.codec ?? this.#engine.settings.codec, options.contentType)
+      this.#engine.begin()
       return tracedPublish(channel, (trace) => {
         const own = trace === undefined ? settings : { ...settings, trace }
         const error = inBackground in options ? undefined : this.#outageFor(settings)
@@ -142,29 +124,29 @@ export class PubSub implements AdapterAccess {
     const settings = givenSettings(options, this.#defaults)
     const { signal } = settings
     signal?.throwIfAborted()
-    this.#parts.begin()
+    this.#engine.begin()
     const close = () => subscriber.close()
     const subscriber: Subscriber = new Subscriber({
-      runtime: this.#parts.runtime,
+      runtime: this.#engine.runtime,
       name,
       isPattern,
       handler,
       raw: options.raw,
       onGap: options.onGap,
       onError: options.onError,
-      codec: options.codec ?? this.#parts.settings.codec,
+      codec: options.codec ?? this.#engine.settings.codec,
       bufferMax: options.bufferMax ?? bufferMax,
-      bufferBytesMax: this.#parts.settings.inFlightBytesMax,
-      report: (error) => this.#parts.events.report(error),
+      bufferBytesMax: this.#engine.settings.inFlightBytesMax,
+      report: (error) => this.#engine.events.report(error),
       countGap: () => this.#gaps++,
       onEnd: () => {
         if (signal !== undefined) offAbort(signal, close)
-        if (--this.#subscriptions === 0) this.#parts.runtime.clearInterval(this.#keepAlive)
+        if (--this.#subscriptions === 0) this.#engine.runtime.clearInterval(this.#keepAlive)
         remove()
       },
     })
     const remove = this.#topics.add(isPattern, name, subscriber)
-    if (this.#subscriptions++ === 0) this.#keepAlive = this.#parts.runtime.setInterval(() => undefined, timeoutMsMax)
+    if (this.#subscriptions++ === 0) this.#keepAlive = this.#engine.runtime.setInterval(() => undefined, timeoutMsMax)
     if (signal !== undefined) onAbort(signal, close)
     this.#connect()
     await this.#untilStarted(subscriber, settings)
@@ -175,8 +157,8 @@ export class PubSub implements AdapterAccess {
     return this.#defaults.timeoutMs
   }
 
-  failOpen(error: unknown): void {
-    this.#parts.failOpen(error, { ...this.#defaults, failOpen: true })
+  failOpen(error: unknown, failOpen = true): void {
+    this.#engine.failOpen(error, undefined, { ack: 'all', failOpen })
   }
 
   isFleetAnswering(): Promise<boolean> {
@@ -185,6 +167,10 @@ export class PubSub implements AdapterAccess {
       if (link === undefined) resolve(false)
       else link.flush({ complete: (result) => resolve(result === 1) }, link.isExtended ? 0 : undefined)
     })
+  }
+
+  fetchUnanswered(): void {
+    void this.isFleetAnswering().then((is) => is && this.#engine.availability.answered())
   }
 
   /** Moves away from a node that the fleet no longer has on its ring, such as one that is cut off from the others. */
@@ -209,48 +195,45 @@ export class PubSub implements AdapterAccess {
     return { url: this.#link?.url, subscriptions: this.#subscriptions, published, received, gaps: this.#gaps }
   }
 
-  endSubscriptions(): void {
+  close(): void {
     for (const receiver of this.#topics.receivers()) receiver.end(undefined)
-  }
-
-  destroy(): void {
+    if (!this.#engine.isDestroyed) return
     this.#abort.abort()
     this.#backoff.notify()
-    this.endSubscriptions()
     const closed = new RingholdError('RINGHOLD_CLOSED')
     for (const link of this.#links) link.fail(closed)
   }
 
   /** Returns the error that ends a call at once. Without `failOpen`, a call waits for a fleet that is yet to start. */
   #outageFor({ failOpen }: CallSettings): RingholdError | undefined {
-    const { fleet, availability } = this.#parts
+    const { fleet, availability } = this.#engine
     return failOpen || fleet.routes !== undefined ? availability.outageError : undefined
   }
 
   async #refuse(error: RingholdError, settings: PublishSettings): Promise<number> {
     settings.signal?.throwIfAborted()
-    await this.#parts.availability.yieldIfDue()
+    await this.#engine.availability.yieldIfDue()
     this.#failPublishOpen(error, settings)
     return 0
   }
 
   #failPublishOpen(error: unknown, settings: PublishSettings): void {
-    this.#parts.failOpen(error, settings)
+    this.failOpen(error, settings.failOpen)
     if (settings.trace !== undefined) traceFailedOpen(settings.trace, error as RingholdError)
   }
 
   /** Waits until a node has confirmed a subscription. Throws, and ends the subscription, if it does not. */
   async #untilStarted(subscriber: Subscriber, settings: CallSettings): Promise<void> {
-    const { deadlines } = this.#parts
+    const { deadlines } = this.#engine
     await new Promise<void>((resolve) => {
-      if (this.#outageFor(settings) !== undefined) return resolve(this.#parts.availability.yieldIfDue())
+      if (this.#outageFor(settings) !== undefined) return resolve(this.#engine.availability.yieldIfDue())
       const end = () => {
         deadlines.remove(alarm)
         this.#starting.delete(end)
         resolve()
       }
       const alarm = new Alarm(end)
-      deadlines.add(alarm, settings.timeoutMs, this.#parts.runtime.now())
+      deadlines.add(alarm, settings.timeoutMs, this.#engine.runtime.now())
       if (settings.failOpen) this.#starting.add(end)
       void subscriber.started.then(end)
     })
@@ -258,7 +241,7 @@ export class PubSub implements AdapterAccess {
     try {
       settings.signal?.throwIfAborted()
       if (subscriber.isEnded) throw subscriber.error ?? new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })
-      this.#parts.failOpen(this.#outageFor(settings) ?? this.#timeout(settings.timeoutMs, 'no'), settings)
+      this.failOpen(this.#outageFor(settings) ?? this.#timeout(settings.timeoutMs, 'no'), settings.failOpen)
       subscriber.failOpen()
     } catch (error) {
       subscriber.close()
@@ -272,7 +255,7 @@ export class PubSub implements AdapterAccess {
     if (executed === 'no' && reason !== undefined) return reason
     const detail = `no node responded within ${timeoutMs} ms`
     const facts = { detail, executed, ...(this.#link && { node: this.#link.url }) }
-    return this.#parts.availability.explain(new RingholdError('RINGHOLD_TIMEOUT', facts))
+    return this.#engine.availability.explain(new RingholdError('RINGHOLD_TIMEOUT', facts))
   }
 
   #connect(): void {
@@ -282,14 +265,14 @@ export class PubSub implements AdapterAccess {
   }
 
   async #connectWhileNeeded(): Promise<void> {
-    const { fleet, refresher } = this.#parts
+    const { fleet, refresher } = this.#engine
     const { signal } = this.#abort
     // This always yields, so that the call that needs the connection can first enter its queue.
     await (fleet.routes === undefined && !signal.aborted ? refresher.refresh() : undefined)
     while (this.#link === undefined && !signal.aborted && (this.#topics.size > 0 || this.publisher.isWaiting)) {
-      if (this.#attempts++ > 0) await this.#backoff.wait(backoffMs(this.#parts.runtime, this.#attempts - 1))
+      if (this.#attempts++ > 0) await this.#backoff.wait(backoffMs(this.#engine.runtime, this.#attempts - 1))
       const onOpen = (url: string, opened: LinkSocket) => this.#open(url, opened)
-      const error = await dial({ ...this.#parts, signal, previous: this.#previousUrl, onOpen })
+      const error = await dial(this.#engine, { signal, previous: this.#previousUrl, onOpen })
       if (error !== undefined && !signal.aborted) this.#failed(error)
     }
     this.#isConnecting = false
@@ -300,16 +283,16 @@ export class PubSub implements AdapterAccess {
       opened.socket.destroy()
       return
     }
-    const { runtime, clientId: publisher, settings } = this.#parts
+    const { runtime, clientId: publisher, settings } = this.#engine
     const opening = { publisher, term: this.#term++, name: settings.clientName ?? '' }
     const link = new Link(url, opened, opening, this.#events, runtime)
     this.#links.add(link)
     this.#link = link
-    this.#openedMs = this.#parts.runtime.now()
-    this.#wasMember = this.#parts.fleet.gateway === undefined && this.#isMember(url)
+    this.#openedMs = this.#engine.runtime.now()
+    this.#wasMember = this.#engine.fleet.gateway === undefined && this.#isMember(url)
     this.#lastError = undefined
     // A subscriber may read or publish as soon as it learns of its gap.
-    if (this.#parts.availability.isOutage) this.#parts.availability.served()
+    if (this.#engine.availability.isOutage) this.#engine.availability.served()
     this.#topics.open(link)
     link.receive(opened.head)
     this.publisher.resume()
@@ -321,13 +304,13 @@ export class PubSub implements AdapterAccess {
    */
   #failed(error: RingholdError): void {
     this.#lastError = error
-    void this.#parts.refresher.refresh()
+    void this.#engine.refresher.refresh()
     const isRefused = error.code === 'RINGHOLD_UNAUTHORIZED' && error.cause === undefined
     if (!error.retryable) {
       this.publisher.failWaiting(error)
       for (const receiver of this.#topics.receivers()) if (isRefused || receiver.isPending) receiver.end(error)
     }
-    if (this.#topics.receivers().some(({ isPending }) => !isPending)) this.#parts.events.report(error)
+    if (this.#topics.receivers().some(({ isPending }) => !isPending)) this.#engine.events.report(error)
   }
 
   /** Begins a planned move. One that is requested during another move waits until that has ended. */
@@ -338,20 +321,20 @@ export class PubSub implements AdapterAccess {
   }
 
   #isMember(url: string): boolean {
-    return [...this.#parts.fleet.urls.values()].includes(url)
+    return [...this.#engine.fleet.urls.values()].includes(url)
   }
 
   #replace(link: Link): void {
     this.#link = undefined
     this.#previousUrl = link.url
-    if (this.#parts.runtime.now() - this.#openedMs > stableMs) this.#attempts = 0
+    if (this.#engine.runtime.now() - this.#openedMs > stableMs) this.#attempts = 0
     this.#connect()
   }
 
   readonly #events: LinkEvents = {
     onMessage: (link, frame) => this.#topics.receive(link, frame),
     onGap: (link) => this.#topics.gap(link),
-    onRing: (link, ring) => this.#parts.refresher.noteRing(ring, link.url),
+    onRing: (link, ring) => this.#engine.refresher.noteRing(ring, link.url),
     onGoodbye: (link) => {
       link.isLeaving = true
       this.#moveIfLeaving()

@@ -1,6 +1,7 @@
 /** Counts the hits and misses of the application's reads, and adds them to their traces. */
-import type { ResultDecoder } from '../call/result-decoder.ts'
+
 import type { Command } from '../protocol/index.ts'
+import type { ResultDecoder } from '../result-decoder.ts'
 import { type ReadOutcome, traceRead } from './channels.ts'
 
 export class Reads {

@@ -1,9 +1,10 @@
 /** The client's side of a turn: the short lease with which the conflicting updates of a key go one after another. */
-import type { ResultDecoder } from '../call/result-decoder.ts'
+
 import type { CallSettings } from '../call-options.ts'
 import type { Engine } from '../engine.ts'
 import { newLeaseId, sendLeases, waitMs } from '../loading/lease.ts'
 import { capabilities, type GetCommand, type LeaseCommand, type OutcomeOf, turnVersion } from '../protocol/index.ts'
+import type { ResultDecoder } from '../result-decoder.ts'
 
 /** The longest delay before asking again, if the node does not let a request wait, as over POST. */
 const pollMsMax = 20

@@ -9,12 +9,12 @@
  * for its turn asks for one before its next update of the key, because an attempt without it would fail.
  */
 
+import type { CacheContext } from '../cache-context.ts'
 import { Task } from '../call/deadlocks.ts'
 import { keyIdOf } from '../call/key-order.ts'
-import type { ResultDecoder } from '../call/result-decoder.ts'
 import { type CallSettings, callSettingsOf } from '../call-options.ts'
 import { decode } from '../codecs/codec.ts'
-import { type CacheContext, deleteCommand, getWithTagsCommand, type SetOptions, setCommand } from '../commands.ts'
+import { deleteCommand, getWithTagsCommand, type SetOptions, setCommand } from '../commands.ts'
 import { badOption } from '../protocol/bad-option.ts'
 import {
   collectionTypeOf,
@@ -28,12 +28,13 @@ import {
   turnVersion,
   withUnknownOutcome,
 } from '../protocol/index.ts'
+import type { ResultDecoder } from '../result-decoder.ts'
 import { bytesDecoder, deleteDecoder, type Entry, setDecoder, type ValueDecoders } from '../results.ts'
 import { type Abortable, type TimeLimit, untilAborted, withTimeout } from '../time/aborts.ts'
 import type { Runtime } from '../time/timers.ts'
 import { strippedFieldsOf, withStrippedFields } from './stripped-fields.ts'
 import { offersTurns, Turn } from './turn.ts'
-import type { UpdateQueue } from './update-queues.ts'
+import type { UpdateQueue, UpdateQueues } from './update-queues.ts'
 
 const reservedNames = ['ifAbsent', 'ifPresent', 'ifVersion', 'ack'] as const
 
@@ -58,7 +59,7 @@ const outageShare = 0.9
  * is written.
  */
 export async function update<T>(
-  context: CacheContext,
+  context: UpdatingCache,
   key: string,
   compute: (value: T | undefined) => T | undefined | Promise<T | undefined>,
   options: UpdateOptions,
@@ -73,7 +74,7 @@ export async function update<T>(
   }
   const read = getWithTagsCommand(target, key)
   const id = keyIdOf(read)
-  const queue = engine.updates.of(id)
+  const queue = context.updates.of(id)
   const round: Round<T> = {
     key,
     id,
@@ -104,7 +105,7 @@ export async function update<T>(
   const work = ({ signal }: Abortable) => {
     const run = () => runInQueue(context, round, { ...call, signal, failOpen: false })
     // In a known outage the first command fails at once, so it need not wait for an update that is stuck.
-    return engine.availability.outageError === undefined ? engine.updates.run(id, queue, run) : run()
+    return engine.availability.outageError === undefined ? context.updates.run(id, queue, run) : run()
   }
   const startedMs = engine.runtime.now()
   try {
@@ -148,6 +149,10 @@ async function checkForDeadlock<T>(runtime: Runtime, round: Round<T>, result: Pr
   }
 }
 
+export interface UpdatingCache extends CacheContext {
+  readonly updates: UpdateQueues
+}
+
 type StoredValue = Entry<Uint8Array>
 
 /** The state of one update. */
@@ -176,7 +181,7 @@ interface Round<T> {
 }
 
 /** Runs an update whose predecessors have finished. The next one starts at its timeout, even if `compute` hangs. */
-async function runInQueue<T>(context: CacheContext, round: Round<T>, call: CallSettings): Promise<T | undefined> {
+async function runInQueue<T>(context: UpdatingCache, round: Round<T>, call: CallSettings): Promise<T | undefined> {
   if (round.isRefused) return undefined
   const { engine } = context
   const { queue } = round
@@ -190,17 +195,17 @@ async function runInQueue<T>(context: CacheContext, round: Round<T>, call: CallS
   }
 }
 
-async function repeat<T>(context: CacheContext, round: Round<T>, call: CallSettings): Promise<T | undefined> {
+async function repeat<T>(context: UpdatingCache, round: Round<T>, call: CallSettings): Promise<T | undefined> {
   const { engine } = context
   const { id, read, queue } = round
   for (;;) {
     call.signal?.throwIfAborted()
-    if ((round.conflicts > 0 || engine.updates.isContended(id)) && offersTurns(engine, read.key)) {
+    if ((round.conflicts > 0 || context.updates.isContended(id)) && offersTurns(engine, read.key)) {
       round.turn ??= new Turn(engine, read)
       const onHeld = () => {
         queue.heldUpAtMs = engine.runtime.now()
       }
-      if (round.turn.isSupported) engine.updates.noteTurn(id, await round.turn.take(call, onHeld))
+      if (round.turn.isSupported) context.updates.noteTurn(id, await round.turn.take(call, onHeld))
     }
     const value = await tryOnce(context, round, call)
     if (value !== conflict) return value
@@ -212,7 +217,7 @@ async function repeat<T>(context: CacheContext, round: Round<T>, call: CallSetti
 const conflict = Symbol('write conflict')
 
 async function tryOnce<T>(
-  { engine, target, decoders, validator }: CacheContext,
+  { engine, target, decoders, validator, loads }: UpdatingCache,
   round: Round<T>,
   call: CallSettings,
 ): Promise<T | undefined | typeof conflict> {
@@ -270,7 +275,7 @@ async function tryOnce<T>(
   const output = validator === undefined ? value : await computing(() => outputOf(whole, set))
   if (set === undefined && version === undefined) return output as T
   const command = set ?? deleteCommand(target, key, { ...options, ...condition })
-  engine.loads.supersede(command)
+  loads.supersede(command)
   round.isWriting = true
   const isWritten =
     command.type === 'set'

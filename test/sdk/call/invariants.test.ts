@@ -26,8 +26,8 @@ async function watchedClient(t: Test) {
   t.teardown(() => client.destroy())
   const sent: Call[] = []
   const { send } = Delivery.prototype
-  t.capture(Delivery.prototype, 'send', function (this: Call, ...args: Parameters<typeof send>) {
-    sent.push(this)
+  t.capture(Delivery.prototype, 'send', function (this: Delivery, ...args: Parameters<typeof send>) {
+    sent.push(this as Call)
     send.call(this, ...args)
   })
   const warnings = t.capture(process, 'emitWarning')

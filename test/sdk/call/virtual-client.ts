@@ -1,5 +1,6 @@
 /** Runs the real client in virtual time, against a scripted node in place of its connections. */
 import { Cache } from '#sdk/cache.js'
+import { clientStateOf } from '#sdk/client-state.js'
 import { Engine } from '#sdk/engine.js'
 import { type RingholdOptions, settingsOf } from '#sdk/options.js'
 import { allCapabilities, capabilities, type Outcome, RingholdError, ringOf } from '#sdk/protocol/index.js'
@@ -112,5 +113,5 @@ export async function virtualClient(options: Partial<RingholdOptions> = {}): Pro
   const settings = settingsOf({ nodes: node.url, routing: 'direct', awakeUs: 0, ...options })
   const engine = new Engine(settings, { runtime: time.runtimeOf(seededRandom(seed)), openConnection: () => node })
   await time.until(engine.connect())
-  return { engine, client: new Cache(engine, settings.cache), node, time }
+  return { engine, client: new Cache(clientStateOf(engine), settings.cache), node, time }
 }

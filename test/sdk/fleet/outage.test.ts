@@ -1,6 +1,7 @@
 import { test } from 'tap'
 import { Cache } from '#sdk/cache.js'
 import { lateInvalidationsMax } from '#sdk/call/late-invalidations.js'
+import { clientStateOf } from '#sdk/client-state.js'
 import { Engine } from '#sdk/engine.js'
 import { type RingholdOptions, settingsOf } from '#sdk/options.js'
 import { RingholdError } from '#sdk/protocol/index.js'
@@ -31,7 +32,7 @@ async function clientInOutage() {
   await time.until(engine.connect())
   state.error = new RingholdError('RINGHOLD_CONNECTION_LOST')
   const wait = () => time.until(time.sleep(10_000))
-  return { engine, cache: new Cache(engine, 'default'), node, time, state, wait }
+  return { engine, cache: new Cache(clientStateOf(engine), 'default'), node, time, state, wait }
 }
 
 test('a call waits for the probe only if that is overdue, as after the process was frozen', async (t) => {
@@ -109,7 +110,7 @@ test('a waiting invalidation precedes a scan and close, and holds up only its ow
     state.status = 503
     await time.until(cache.invalidateTag(tag, failOpen))
     t.match(await time.until(cache.lookup('a')), { reason: 'unreachable' })
-    t.match(await time.until(new Cache(engine, 'other').set('a', 1)), { stored: true })
+    t.match(await time.until(new Cache(clientStateOf(engine), 'other').set('a', 1)), { stored: true })
     Object.assign(state, { status: 204, tags: [] })
   }
   await failOnce('first')

@@ -145,11 +145,12 @@ export interface Run {
 /** A client with `failOpen` and a default TTL, neither of which may apply to locks. */
 export class VirtualClient {
   readonly errors: string[] = []
+  readonly locks: Locks
   readonly engine: LockEngine & { isDestroyed: boolean }
 
   constructor(fleet: VirtualFleet) {
+    this.locks = new Locks(fleet)
     this.engine = {
-      locks: new Locks(fleet),
       wholeCalls: new WholeCalls(systemRuntime),
       events: new Events(systemRuntime),
       isDestroyed: false,
@@ -166,7 +167,7 @@ export class VirtualClient {
   withLock<T>(job: (lock: LockContext) => T | Promise<T>, options: LockOptions = {}): Promise<LockResult<T>> {
     const target = { cache: 'default', limits: defaultLimits, ttlMs: 7, codec: undefined }
     const settings = { timeoutMs: 2_000, signal: undefined, failOpen: true }
-    return withLock({ engine: this.engine, target, settings }, 'report', job, options)
+    return withLock({ engine: this.engine, locks: this.locks, target, settings }, 'report', job, options)
   }
 
   start(options: LockOptions = {}): Run {

@@ -37,7 +37,7 @@ test('a lock is renewed after each third of its TTL, and leaves nothing behind',
     fleet.sent.map(({ type, atMs }) => `${type} ${atMs}`),
     ['set 0', 'set 10000', 'set 20000', 'set 30000', 'delete 35000'],
   )
-  const { running, abandoned, closeListeners } = client.engine.locks
+  const { running, abandoned, closeListeners } = client.locks
   t.strictSame(
     [fleet.holder, fleet.timers.size, running.size, abandoned.size, closeListeners.size],
     [undefined, 0, 0, 0, 0],
@@ -93,7 +93,7 @@ test('a client stops trying to remove a lock once that has expired', async (t) =
   fleet.faultOf = ({ type }) => ({ fails: type === 'set' ? 'reply' : 'refused' })
   client.start()
   await fleet.advance(32_500)
-  t.strictSame([fleet.timers.size, client.engine.locks.abandoned.size], [0, 0])
+  t.strictSame([fleet.timers.size, client.locks.abandoned.size], [0, 0])
 })
 
 test("a client's own leftover does not look like a taken lock", async (t) => {

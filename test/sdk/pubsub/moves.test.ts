@@ -205,7 +205,7 @@ function publishing(t: Test, inFlightMax?: number) {
     current = next
     publisher.resume()
   }
-  return { old, next, publish, move, admission: publisher.admission }
+  return { old, next, publish, move, admission: publisher.limit }
 }
 
 test('messages wait for the replies of the old connection, and only refused ones are sent again', async (t) => {

@@ -3,6 +3,7 @@ import { EventEmitter } from 'node:events'
 import type { Duplex } from 'node:stream'
 import { tagHash } from '#node/store/tag-log.js'
 import { Cache } from '#sdk/cache.js'
+import { type ClientState, clientStateOf } from '#sdk/client-state.js'
 import { Engine } from '#sdk/engine.js'
 import { type RingholdOptions, settingsOf } from '#sdk/options.js'
 import { encodeTag, problemOf, RingholdError, type Topology } from '#sdk/protocol/index.js'
@@ -21,6 +22,7 @@ export interface ApplicationWorld extends TcpWorld {
 export class Application {
   readonly name: string
   readonly engine: Engine
+  readonly state: ClientState
   readonly cache: Cache
   /** The bytes that the client has sent and received on its streams. */
   bytes = 0
@@ -48,7 +50,8 @@ export class Application {
     // A busy wait would never end, because no virtual time passes during it.
     const settings = settingsOf({ nodes: world.seedNames.map(clientUrlOf), awakeUs: 0, ...options })
     this.engine = new Engine(settings, { runtime, openConnection: (given) => openConnection(given, host) })
-    this.cache = new Cache(this.engine, settings.cache, { nearCache: settings.nearCache })
+    this.state = clientStateOf(this.engine)
+    this.cache = new Cache(this.state, settings.cache, { nearCache: settings.nearCache })
   }
 
   #connect(url: string): TcpConnection {

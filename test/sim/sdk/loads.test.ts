@@ -198,7 +198,7 @@ test('loads', async (t) => {
       const validate = (value: unknown) => (value === 'slow' ? time.sleep(2_500).then(() => ({ value })) : { value })
       const schema = { '~standard': { version: 1, vendor: 'test', validate } } as const
       await other.cache.set(slowKey, 'slow')
-      const batch = new Cache(client.engine, 'default', { schema }).getOrSetMany([key, slowKey], source.many)
+      const batch = new Cache(client.state, 'default', { schema }).getOrSetMany([key, slowKey], source.many)
       await time.sleep(2 * roundTripMs)
       await other.cache.getOrSet(key, source.one(key))
       t.strictSame([await batch, source.queries], [[key, 'slow'], [[key]]])

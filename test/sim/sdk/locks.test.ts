@@ -43,7 +43,7 @@ test('waiters for a lock', async (t) => {
       )
       const commands = clients.reduce((sum, { engine }) => sum + engine.stats().requests, 0)
       t.ok(commands <= 6 * 200, `${commands} commands`)
-      t.ok(clients.every(({ engine }) => engine.locks.queues.size === 0))
+      t.ok(clients.every(({ state }) => state.locks.queues.size === 0))
     })
 
     for (const routing of ['direct', 'forwarded'] as const) {

@@ -1,5 +1,5 @@
 /** A simulated process that runs the SDK's `withLock`, with a drifting clock and a simulated client as its engine. */
-import type { ResultDecoder } from '#sdk/call/result-decoder.js'
+
 import { WholeCalls } from '#sdk/call/whole-calls.js'
 import type { CallSettings } from '#sdk/call-options.js'
 import { Events } from '#sdk/events.js'
@@ -8,6 +8,7 @@ import type { LockEngine } from '#sdk/locking/lock-key.js'
 import { type Clock, Locks } from '#sdk/locking/locks.js'
 import { type LockContext, type LockOptions, type LockResult, withLock } from '#sdk/locking/with-lock.js'
 import { type ByteCommand, type Command, defaultLimits, RingholdError } from '#sdk/protocol/index.js'
+import type { ResultDecoder } from '#sdk/result-decoder.js'
 import { systemRuntime } from '#sdk/time/timers.js'
 import { cacheName, type SimKey } from '../keys.ts'
 import type { LocalClock } from '../local-clock.ts'
@@ -36,6 +37,7 @@ export class Contender implements Clock {
   readonly #onInput: () => void
   readonly #writes = new RecentWrites()
   readonly #engine: LockEngine
+  readonly #locks = new Locks(this)
   /** The timers and replies that wait while the process is paused. */
   #deferred: (() => void)[] | undefined
 
@@ -48,7 +50,6 @@ export class Contender implements Clock {
     this.#clock = world.clockOf(client.name)
     this.#onInput = onInput
     this.#engine = {
-      locks: new Locks(this),
       wholeCalls: new WholeCalls(systemRuntime),
       events: new Events(systemRuntime),
       isDestroyed: false,
@@ -91,14 +92,14 @@ export class Contender implements Clock {
   }
 
   sleep(ms: number): Promise<void> {
-    return this.#engine.locks.sleep(ms)
+    return this.#locks.sleep(ms)
   }
 
   /** The client has `failOpen`, which must not apply to locks. */
   withLock<T>(job: (lock: LockContext) => Promise<T>, options: LockOptions): Promise<LockResult<T>> {
     const target = { cache: cacheName, limits: defaultLimits, ttlMs: undefined, codec: undefined }
     const settings = { timeoutMs: callTimeoutMs, signal: undefined, failOpen: true }
-    return withLock({ engine: this.#engine, target, settings }, this.key.name, job, options)
+    return withLock({ engine: this.#engine, locks: this.#locks, target, settings }, this.key.name, job, options)
   }
 
   async #step<C extends Command, R>(command: C, settings: CallSettings, decoder: ResultDecoder<C, R>): Promise<R> {

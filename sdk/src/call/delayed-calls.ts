@@ -2,11 +2,12 @@
  * Keeps a client's calls on a key in order while a write waits for an asynchronous schema. Otherwise a later write or
  * delete would be sent first, and the delayed write would undo it.
  */
-import { isWrite, keyIdOf } from '../call/key-order.ts'
-import type { WholeCalls } from '../call/whole-calls.ts'
+
 import type { CallSettings } from '../call-options.ts'
 import { type Command, RingholdError } from '../protocol/index.ts'
 import { type TimedClient, untilAborted, untilDeadline } from '../time/aborts.ts'
+import { isWrite, keyIdOf } from './key-order.ts'
+import type { WholeCalls } from './whole-calls.ts'
 
 export interface DelayingClient extends TimedClient {
   readonly wholeCalls: WholeCalls

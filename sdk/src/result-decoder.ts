@@ -1,4 +1,4 @@
-import type { Command, OutcomeOf } from '../protocol/index.ts'
+import type { Command, OutcomeOf } from './protocol/index.ts'
 
 /** Converts the outcome of a command into the result that the caller receives. */
 export interface ResultDecoder<C extends Command, R> {

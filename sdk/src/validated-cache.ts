@@ -1,12 +1,12 @@
 /** The type of a cache with a schema. At run time it is an ordinary `Cache`. */
-import type { Cache } from '../cache.ts'
-import type { CacheOptions, CallOptions, EntryOptions, ManyOptions } from '../call-options.ts'
-import type { SetEntry, SetOptions, TakeOptions, TouchOptions } from '../commands.ts'
-import type { ListOptions } from '../listing.ts'
-import type { LoadContext, LoadedValues, LoadOptions, NoInference, WrapOptions } from '../loading/get-or-set.ts'
-import type { Entry, Lookup, SetResult } from '../results.ts'
-import type { UpdateOptions } from '../updating/update.ts'
-import type { StandardSchema } from './standard-schema.ts'
+import type { Cache } from './cache.ts'
+import type { CacheOptions, CallOptions, EntryOptions, ManyOptions } from './call-options.ts'
+import type { SetEntry, SetOptions, TakeOptions, TouchOptions } from './commands.ts'
+import type { ListOptions } from './listing.ts'
+import type { LoadContext, LoadedValues, LoadOptions, NoInference, WrapOptions } from './loading/get-or-set.ts'
+import type { Entry, Lookup, SetResult } from './results.ts'
+import type { UpdateOptions } from './updating/update.ts'
+import type { StandardSchema } from './validation/standard-schema.ts'
 
 /** The options of a cache with a schema. */
 export interface ValidatedCacheOptions<Value, Input = Value> extends CacheOptions {

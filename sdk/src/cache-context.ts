@@ -1,0 +1,20 @@
+import type { CacheSettings } from './call-options.ts'
+import type { Target } from './commands.ts'
+import type { Engine } from './engine.ts'
+import type { NearCache } from './near-cache/near-cache.ts'
+import type { Command } from './protocol/index.ts'
+import type { ValueDecoders } from './results.ts'
+import type { Validator } from './validation/validator.ts'
+
+/** A cache's settings together with the client state that all its features need. */
+export interface CacheContext {
+  readonly engine: Engine
+  readonly target: Target
+  readonly settings: CacheSettings
+  readonly near: NearCache | undefined
+  readonly decoders: ValueDecoders
+  /** Applies the cache's schema, if it has one. */
+  readonly validator: Validator | undefined
+  /** A write supersedes the load in flight of its key, which could otherwise overwrite it. */
+  readonly loads: { supersede(write: Command): void }
+}
