@@ -71,6 +71,8 @@ export interface CallSettings {
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
   readonly failOpen: boolean
+  /** Whether the call ends at once in a known outage, because its caller can do without it. Default: `failOpen`. */
+  readonly isOptional?: boolean
   /**
    * Whether the call keeps or releases a lock. It is exempt from the in-flight limits and the retry budget, and goes
    * ahead of the commands that wait to be sent. A lock has one such call at a time, which bounds their number.
@@ -78,6 +80,10 @@ export interface CallSettings {
   readonly isUrgent?: boolean
   /** Whether the call bypasses its key's queue, because the queued calls are waiting for it. */
   readonly skipsQueue?: boolean
+}
+
+export function isOptional(settings: CallSettings): boolean {
+  return settings.isOptional ?? settings.failOpen
 }
 
 /** The settings of a cache, which apply to calls without options and to writes without a TTL. */
@@ -141,10 +147,11 @@ export function entrySettingsOf({ timeoutMs, signal, failOpen }: CallOptions, ca
 
 /**
  * Returns the settings for a call on a whole cache or on one node. Such a call does not inherit `failOpen` from the
- * cache.
+ * cache, but then rejects at once in a known outage.
  */
 export function strictSettingsOf(options: CallOptions, cache: CallSettings): CallSettings {
-  return { ...callSettingsOf(options, cache), failOpen: options.failOpen === true }
+  const settings = callSettingsOf(options, cache)
+  return { ...settings, failOpen: options.failOpen === true, isOptional: settings.failOpen }
 }
 
 /** Throws RINGHOLD_BAD_OPTION for an option that `increment` and `decrement` do not accept. */

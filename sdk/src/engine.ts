@@ -31,9 +31,9 @@ import {
   type Ack,
   ackOf,
   type Command,
-  type DeleteCommand,
   defaultLimits,
   type Limits,
+  type Outcome,
   RingholdError,
   selfChecks,
   type Topology,
@@ -155,11 +155,11 @@ export class Engine implements CallParts {
       runtime,
       isBlocked: (failed) => this.scheduler.blocks(failed),
       hasCallBetween: (first, second) => this.scheduler.hasCallBetween(first, second),
-      send: (command) => this.#deleteLate(command),
+      send: (command) => this.runAhead(command, this.#lateSettings, () => undefined),
       onChange: (change) => this.events.emit('lateDelete', change),
       isPaused: () => this.availability.isOutage,
       invalidate: (cache, tags) =>
-        this.near.clearing(cache, invalidateLate(this, cache, tags, settings.timeoutMs), tags),
+        this.near.clearing(cache, invalidateLate(this, cache, tags, this.#lateSettings), tags),
       onInvalidation: (change) => this.events.emit('lateInvalidation', change),
       onLoss: (error) => this.events.report(error),
     })
@@ -430,11 +430,19 @@ export class Engine implements CallParts {
     this.events.emit('close')
   }
 
-  #deleteLate(command: DeleteCommand): Promise<unknown> {
-    // Bypass the key's queue and the in-flight limit, because the calls that fill them may be waiting for this delete.
-    const settings = { timeoutMs: this.settings.timeoutMs, signal: undefined, failOpen: true, skipsQueue: true }
-    const call = new Call(this, command, () => undefined)
-    return new Promise((resolve) => call.begin(settings, resolve, resolve, true))
+  /** The settings of a late retry. One that starts in a known outage is needed by a call that is not optional. */
+  get #lateSettings(): CallSettings {
+    const isOptional = !this.availability.isOutage
+    return { timeoutMs: this.settings.timeoutMs, signal: undefined, failOpen: true, isOptional }
+  }
+
+  /**
+   * Runs a command for which queued calls are waiting, so it bypasses their queue and the in-flight limit. Resolves
+   * with its result or its error.
+   */
+  runAhead(command: Command, settings: CallSettings, read: (outcome: Outcome) => unknown): Promise<unknown> {
+    const own = { ...settings, signal: undefined, skipsQueue: true }
+    return new Promise((resolve) => new Call(this, command, read).begin(own, resolve, resolve, true))
   }
 
   async #drain(timeoutMs: number): Promise<void> {

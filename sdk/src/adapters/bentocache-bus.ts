@@ -1,6 +1,7 @@
 /** A BentoCache bus, which invalidates the in-memory (L1) layers of an application's other processes. */
 import type { Ringhold } from '../client.ts'
 import { RingholdError } from '../protocol/index.ts'
+import { optional } from '../pubsub/adapter-access.ts'
 import { GapMarkers, keepSubscribed } from './channels.ts'
 import { warningsOf } from './warnings.ts'
 
@@ -107,7 +108,8 @@ export class BentoBus {
   }
 
   #send(channel: string, payload: unknown): Promise<number> {
-    return this.#client.publish(channel, this.#envelopeOf(payload), { contentType, failOpen: false })
+    const options = { contentType, failOpen: false, [optional]: true }
+    return this.#client.publish(channel, this.#envelopeOf(payload), options)
   }
 
   #envelopeOf(payload: unknown): Envelope {

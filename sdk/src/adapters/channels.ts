@@ -4,7 +4,7 @@
  */
 import type { Ringhold } from '../client.ts'
 import { messageBytesMax, RingholdError, utf8BytesPerUnit, utf8Length } from '../protocol/index.ts'
-import { adapterAccessOf, inBackground } from '../pubsub/adapter-access.ts'
+import { adapterAccessOf } from '../pubsub/adapter-access.ts'
 import type { MessageHandler } from '../pubsub/subscription.ts'
 import { systemRuntime } from '../time/timers.ts'
 
@@ -95,12 +95,8 @@ export class GapMarkers {
 }
 
 /** Returns the options of `publish` for a message that no caller waits for. */
-export function backgroundOptionsOf(client: Ringhold): { timeoutMs: number; failOpen: false; [inBackground]: true } {
-  return {
-    timeoutMs: Math.max(backgroundTimeoutMs, adapterAccessOf(client)?.timeoutMs ?? 0),
-    failOpen: false,
-    [inBackground]: true,
-  }
+export function backgroundOptionsOf(client: Ringhold): { timeoutMs: number; failOpen: false } {
+  return { timeoutMs: Math.max(backgroundTimeoutMs, adapterAccessOf(client)?.timeoutMs ?? 0), failOpen: false }
 }
 
 /** Returns whether a string is small enough for one message. */

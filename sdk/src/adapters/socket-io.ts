@@ -18,7 +18,7 @@ import {
 } from 'socket.io-adapter'
 import type { Ringhold } from '../client.ts'
 import { RingholdError } from '../protocol/index.ts'
-import { adapterAccessOf } from '../pubsub/adapter-access.ts'
+import { adapterAccessOf, optional } from '../pubsub/adapter-access.ts'
 import type { PublishOptions } from '../pubsub/arguments.ts'
 import { backgroundOptionsOf, GapMarkers, keepSubscribed } from './channels.ts'
 import { type Envelope, emitterUid, pack, split, unpack } from './socket-io-messages.ts'
@@ -78,7 +78,7 @@ const presenceTypes: readonly MessageType[] = [
   MessageType.HEARTBEAT,
   MessageType.ADAPTER_CLOSE,
 ]
-const presenceOptions = { failOpen: false }
+const presenceOptions = { failOpen: false, [optional]: true }
 
 class RingholdAdapter extends ClusterAdapterWithHeartbeat {
   readonly #shared: Shared

@@ -1,5 +1,5 @@
 /** Sends a plain HTTP request that any node can answer, with the failover that recovery.ts gives to commands. */
-import type { CallSettings } from '../call-options.ts'
+import { type CallSettings, isOptional } from '../call-options.ts'
 import type { Endpoint } from '../fleet/fleet.ts'
 import { candidatesMax } from '../fleet/router.ts'
 import { isOtherFleet, RingholdError, withUnknownOutcome } from '../protocol/index.ts'
@@ -30,6 +30,7 @@ async function tryNodes(client: PlainCaller, request: AnyNodeRequest, signal: Ab
   const { fleet, lateDeletes, availability, runtime } = client
   const { failOpen, timeoutMs } = request.settings
   const inTime = <T>(wait: Promise<T> | undefined) => wait && untilAborted(wait, signal).catch(() => undefined)
+  const isGivingUp = () => availability.isOutage && isOptional(request.settings)
   let failure: RingholdError | undefined
   /** The time spent on attempts that got no reply, or undefined if there were none. */
   let silentMs: number | undefined
@@ -40,7 +41,7 @@ async function tryNodes(client: PlainCaller, request: AnyNodeRequest, signal: Ab
     const isUnblocked = !mustWait || (await inTime(lateDeletes.sendBeforeScan(request.cache)))
     let hasMetOtherFleet = false
     for (const node of isUnblocked ? candidatesOf(client) : []) {
-      if (signal.aborted || hasMoved() || availability.isOutage) break
+      if (signal.aborted || hasMoved() || isGivingUp()) break
       const sentMs = runtime.now()
       const answer = await sendToNode(client, node, request, signal)
       if (answer.type !== 'answered' && answer.type !== 'refused') silentMs = (silentMs ?? 0) + runtime.now() - sentMs
@@ -54,7 +55,7 @@ async function tryNodes(client: PlainCaller, request: AnyNodeRequest, signal: Ab
       if (!failure.retryable) throw failure
       hasMetOtherFleet ||= isOtherFleet(failure)
     }
-    const away = availability.isOutage ? await inTime(availability.confirmOutage()) : undefined
+    const away = isGivingUp() ? await inTime(availability.confirmOutage()) : undefined
     if (away !== undefined) throw silentMs === undefined ? away : withUnknownOutcome(away)
     await inTime(client.routing.firstChoice)
     if (signal.aborted || hasMoved()) continue
@@ -109,7 +110,7 @@ async function sendToNode(
   const ringPoll = client.runtime.setInterval(async () => {
     if (!peer.hasAnswered && !peer.isGateway) routing.checkAddresses()
     await client.refresher.refresh()
-    if (isGone() || (settings.failOpen && client.availability.isOutage)) hangUp()
+    if (isGone() || (settings.failOpen && isOptional(settings) && client.availability.isOutage)) hangUp()
   }, ringPollMs)
   onAbort(signal, hangUp)
   try {

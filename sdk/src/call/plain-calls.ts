@@ -2,7 +2,7 @@
  * Runs calls that use plain HTTP requests instead of command frames. Like all other calls, they end at their deadline,
  * when their signal is aborted, or when the client is destroyed.
  */
-import type { CallSettings } from '../call-options.ts'
+import { type CallSettings, isOptional } from '../call-options.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
@@ -20,9 +20,10 @@ export interface PlainCaller extends RecoveryParts {
  */
 export async function runPlain<T>(
   client: PlainCaller,
-  { timeoutMs, signal }: CallSettings,
+  settings: CallSettings,
   work: (ended: AbortSignal) => Promise<T>,
 ): Promise<T> {
+  const { timeoutMs, signal } = settings
   const ended = new AbortController()
   const alarm = new Alarm(() => ended.abort())
   try {
@@ -30,7 +31,7 @@ export async function runPlain<T>(
     client.deadlines.add(alarm, timeoutMs, client.runtime.now())
     if (signal) onAbort(signal, alarm.expire)
     await Promise.race([
-      whenReachable(client),
+      isOptional(settings) ? whenReachable(client) : client.whenConnected(),
       new Promise((resolve) => ended.signal.addEventListener('abort', resolve)),
     ])
     if (ended.signal.aborted) {

@@ -9,6 +9,7 @@
  * retried.
  */
 
+import { isOptional } from '../call-options.ts'
 import type { Endpoint } from '../fleet/fleet.ts'
 import {
   backoffOf,
@@ -111,7 +112,7 @@ export class Recovery {
   async route(call: Delivery): Promise<void> {
     const { fleet, lateDeletes, availability, scheduler } = this.#parts
     const error = availability.outageError
-    if (error !== undefined) return call.end(error)
+    if (error !== undefined && isOptional(call.settings)) return call.end(error)
     // While the key's coordinator is unknown or failing, one call may go to the coordinator and the next to a replica, so
     // calls on the key must queue to stay in order.
     const isFailing = fleet.coordinatorOf(call.command.key)?.breaker.failures !== 0
@@ -120,14 +121,14 @@ export class Recovery {
   }
 
   /**
-   * Ends the calls in flight that would fail open, once the client knows of an outage. A write that was sent keeps its
+   * Ends the optional calls in flight, once the client knows of an outage. A write that was sent keeps its
    * deadline: a node may execute it until then, and so after a delete that the caller makes next.
    */
   endCallsInOutage(error: RingholdError): void {
     for (const call of this.#parts.scheduler.all()) {
       const { phase, isInDoubt } = call.sender
       if (call.hasEnded || (isWrite(call.command) && (phase === 'sent' || isInDoubt))) continue
-      if (!call.settings.failOpen && call.command.type !== 'lease') continue
+      if (!isOptional(call.settings)) continue
       cancel(call)
       call.end(error)
     }
@@ -216,7 +217,7 @@ export class Recovery {
         return
       }
       scheduler.track(call)
-      if (availability.isOutage) {
+      if (availability.isOutage && isOptional(call.settings)) {
         const error = await availability.confirmOutage()
         if (call.hasEnded) return
         if (error !== undefined) return call.end(call.isInDoubt ? withUnknownOutcome(error) : error)

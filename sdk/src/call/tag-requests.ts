@@ -1,5 +1,6 @@
 /** The HTTP requests that invalidate tags. */
 
+import type { CallSettings } from '../call-options.ts'
 import { encodeTag } from '../protocol/index.ts'
 import { sendToAnyNode } from './any-node.ts'
 import type { PlainCaller } from './plain-calls.ts'
@@ -9,14 +10,14 @@ const pathCharsMax = 8_000
 /** The shortest timeout of a retry in the background. With a very short one, it could block its cache forever. */
 const lateTimeoutMs = 2_000
 
-/** Retries an invalidation that has failed open, with the client's timeout of `ms`. Rejects if it fails again. */
+/** Retries an invalidation that has failed open, and rejects if it fails again. */
 export async function invalidateLate(
   client: PlainCaller,
   cache: string,
   tags: readonly string[],
-  ms: number,
+  given: CallSettings,
 ): Promise<void> {
-  const settings = { timeoutMs: Math.max(lateTimeoutMs, ms), signal: undefined, failOpen: true }
+  const settings = { ...given, timeoutMs: Math.max(lateTimeoutMs, given.timeoutMs) }
   for (const path of tagPathsOf(cache, tags))
     await sendToAnyNode(client, { method: 'POST', cache, path, headers: {}, settings })
 }

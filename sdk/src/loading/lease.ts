@@ -44,7 +44,7 @@ export async function sendLeases(
     if (open.delete(command)) onReply(type, at)
     return undefined
   }
-  const call = { timeoutMs, signal: undefined, failOpen: false }
+  const call = { timeoutMs, signal: undefined, failOpen: false, isOptional: true }
   const errors = await engine.stepAll(commands, call, { read, whenUnreachable: undefined, onError: (error) => error })
   for (const at of open.values()) onReply(errors[at] as RingholdError, at)
   open.clear()

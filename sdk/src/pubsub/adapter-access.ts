@@ -12,8 +12,8 @@ export interface AdapterAccess {
 /** A registered symbol, because an application can load the client as an ES module and an adapter as CommonJS. */
 const key = Symbol.for('ringhold.adapterAccess')
 
-/** Marks the options of a message that no caller waits for. It stays queued during an outage, until its timeout. */
-export const inBackground: unique symbol = Symbol.for('ringhold.inBackground')
+/** Marks the options of a message that an adapter can do without. It rejects at once in a known outage. */
+export const optional: unique symbol = Symbol.for('ringhold.optional')
 
 export function grantAdapterAccess(client: object, value: AdapterAccess): void {
   Object.defineProperty(client, key, { value })

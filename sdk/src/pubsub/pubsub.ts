@@ -13,7 +13,7 @@ import { Alarm } from '../time/deadlines.ts'
 import { type Timer, Waiters } from '../time/timers.ts'
 import { type PublishTrace, tracedPublish, traceFailedOpen } from '../tracing/channels.ts'
 import { backoffMs } from '../transport/stream-transport.ts'
-import { type AdapterAccess, inBackground } from './adapter-access.ts'
+import { type AdapterAccess, optional } from './adapter-access.ts'
 import {
   checkChannel,
   checkPublishOptions,
@@ -103,7 +103,7 @@ export class PubSub implements AdapterAccess, Feature {
       this.#engine.begin()
       return tracedPublish(channel, (trace) => {
         const own = trace === undefined ? settings : { ...settings, trace }
-        const error = inBackground in options ? undefined : this.#outageFor(settings)
+        const error = this.#outageFor(settings, optional in options)
         return error === undefined ? this.publisher.publish(channel, encoded, own) : this.#refuse(error, own)
       })
     } catch (error) {
@@ -204,10 +204,10 @@ export class PubSub implements AdapterAccess, Feature {
     for (const link of this.#links) link.fail(closed)
   }
 
-  /** Returns the error that ends a call at once. Without `failOpen`, a call waits for a fleet that is yet to start. */
-  #outageFor({ failOpen }: CallSettings): RingholdError | undefined {
+  /** Returns the error that ends a call at once. An adapter's message waits for a fleet that is yet to start. */
+  #outageFor({ failOpen }: CallSettings, isOptional = false): RingholdError | undefined {
     const { fleet, availability } = this.#engine
-    return failOpen || fleet.routes !== undefined ? availability.outageError : undefined
+    return failOpen || (isOptional && fleet.routes !== undefined) ? availability.outageError : undefined
   }
 
   async #refuse(error: RingholdError, settings: PublishSettings): Promise<number> {

@@ -103,9 +103,9 @@ export async function update<T>(
     },
   }
   const work = ({ signal }: Abortable) => {
-    const run = () => runInQueue(context, round, { ...call, signal, failOpen: false })
+    const run = () => runInQueue(context, round, { ...call, signal, failOpen: false, isOptional: call.failOpen })
     // In a known outage the first command fails at once, so it need not wait for an update that is stuck.
-    return engine.availability.outageError === undefined ? context.updates.run(id, queue, run) : run()
+    return call.failOpen && engine.availability.outageError ? run() : context.updates.run(id, queue, run)
   }
   const startedMs = engine.runtime.now()
   try {

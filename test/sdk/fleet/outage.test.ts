@@ -134,3 +134,43 @@ test('an invalidation is reported as lost if its retry is refused, or the client
     t.strictSame(changes, [{ cache: 'default', tag: 'prices', state: 'lost' }], ending)
   }
 })
+
+test('in a known outage, only a call that can do without the fleet does not try it', async (t) => {
+  const strict = { failOpen: false }
+  const rows: [name: string, call: (cache: Cache) => Promise<unknown>, status: string][] = [
+    ['get', (cache) => cache.get('a'), 'away'],
+    ['getOrSet', (cache) => cache.getOrSet('a', () => 1), 'away'],
+    ['update', (cache) => cache.update('a', () => 1), 'away'],
+    ['clear', (cache) => t.rejects(cache.clear(), { code: 'RINGHOLD_NO_NODES' }), 'away'],
+    ['strict get', (cache) => cache.get('a', strict), 'ready'],
+    ['strict setMany', (cache) => cache.setMany([['a', 1]], strict), 'ready'],
+    ['strict update', (cache) => cache.update('a', () => 1, strict), 'ready'],
+    ['strict clear', (cache) => cache.clear(strict), 'ready'],
+    ['withLock', (cache) => cache.withLock('a', () => 1), 'ready'],
+    ['strict get after a late delete', (cache) => cache.delete('a').then(() => cache.get('a', strict)), 'ready'],
+    [
+      'strict count after a late invalidation',
+      (cache) => cache.invalidateTag('a', failOpen).then(() => cache.count(strict)),
+      'ready',
+    ],
+  ]
+  for (const [name, call, status] of rows) {
+    const { engine, cache, time, wait } = await clientInOutage()
+    await wait()
+    await time.until(call(cache))
+    t.equal(engine.status, status, name)
+  }
+})
+
+test('a strict call on a whole cache waits for the end of an outage', async (t) => {
+  const { engine, cache, time, state, wait } = await clientInOutage()
+  state.status = 503
+  const patient = { failOpen: false, timeoutMs: 60_000 }
+  const early = cache.invalidateTag('a', patient)
+  await wait()
+  t.equal(engine.status, 'away')
+  const late = cache.count(patient)
+  await wait()
+  state.status = 204
+  t.strictSame(await time.until(Promise.all([early, late])), [undefined, 0])
+})
