@@ -35,7 +35,7 @@ export async function ownCopy<T extends object>(
     runPlain(engine, settings, async (signal) => {
       const endpoint = engine.fleet.node(node)
       if (endpoint === undefined) throw badOption(`the fleet has no node named ${JSON.stringify(node)}`)
-      const hasCaughtUp = engine.lateDeletes.sendBefore({ cache, key }, Number.POSITIVE_INFINITY)
+      const hasCaughtUp = engine.lateDeletes.sendBeforeScan(cache, key)
       if (!(await untilAborted(hasCaughtUp, signal).catch(() => true))) {
         const detail = 'no node has accepted an earlier delete or invalidation that failed open'
         throw new RingholdError('RINGHOLD_NO_NODES', { detail })

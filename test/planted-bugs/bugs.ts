@@ -822,6 +822,13 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: ';',
   },
   {
+    name: 'a read serves an entry that a waiting invalidation covers',
+    caughtBy: { file: 'sim/sdk/waiting-invalidations.test', sign: /not ok .*reads miss the covered entries/ },
+    file: '#sdk/call/call.js',
+    find: 'isCovered ? coveredMiss : reply',
+    replace: 'reply',
+  },
+  {
     name: 'a call waits for the probe in a known outage',
     caughtBy: { file: 'sim/sdk/outages.test', sign: /not ok .* ms in an outage/ },
     file: '#sdk/fleet/availability.js',

@@ -24,6 +24,7 @@ import type { Hedge, Hedging } from './hedging.ts'
 import type { InFlightLimit } from './in-flight-limit.ts'
 import type { KeyBatch } from './key-batch.ts'
 import { isOverwrite, isWrite } from './key-order.ts'
+import { coveredMiss, hasAnyTag } from './late-invalidations.ts'
 
 /** The parts of the client that a call uses. */
 export interface CallParts extends DeliveryParts {
@@ -56,6 +57,8 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
   #batch: KeyBatch | undefined = undefined
   /** Whether a key batch has failed to run this call, so that it is sent without one. */
   #avoidsBatches = false
+  /** The tags whose invalidation was waiting when this read left the client. */
+  #invalidTags: ReadonlySet<string> | undefined = undefined
   #value: R | undefined = undefined
   readonly #read: Owner<C, R>['read']
   #resolve: Owner<C, R>['resolve'] = noop
@@ -153,7 +156,10 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
     } else void recovery.route(this)
   }
 
-  complete(outcome: Outcome): void {
+  complete(reply: Outcome): void {
+    const isCovered =
+      this.#invalidTags !== undefined && reply.type === 'hit' && hasAnyTag(reply.tags, this.#invalidTags)
+    const outcome = isCovered ? coveredMiss : reply
     if (!this.#release(this.endpoint, outcome)) return
     try {
       this.#value = this.#read((this.needsOutcome ? accepted : outcome) as OutcomeOf<C>, this.command)
@@ -185,6 +191,14 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
     this.parts.hedging.slow(this, this.#hedge)
   }
 
+  /** Makes a plain read that is about to leave the client ask for the entry's tags, if an invalidation is waiting. */
+  watchTags(): void {
+    const command: Command = this.command
+    if (command.type !== 'get' || command.typed !== undefined) return
+    this.#invalidTags ??= this.parts.lateDeletes.invalidations.tagsOf(command.cache)
+    if (this.#invalidTags !== undefined) Object.assign(command, { isWhole: true })
+  }
+
   /** Sends the read to a replica too. */
   hedgeWith(hedge: Hedge): void {
     this.#hedge = hedge
@@ -199,6 +213,7 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
   }
 
   joinBatch(batch: KeyBatch): void {
+    this.watchTags()
     if (this.become('batched')) this.#batch = batch
   }
 
@@ -206,6 +221,11 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
   leaveBatch(avoidsBatches: boolean): void {
     this.#batch = undefined
     this.#avoidsBatches = avoidsBatches
+  }
+
+  protected submit({ connection }: Endpoint): void {
+    this.watchTags()
+    connection.submit(this)
   }
 
   protected override servedBy(endpoint: Endpoint): void {

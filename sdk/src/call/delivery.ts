@@ -43,6 +43,7 @@ export interface DeliveryParts {
   readonly lateDeletes: LateDeletes
   readonly scheduler: KeyScheduler
   readonly recovery: Recovery
+  runAhead(command: Command, settings: CallSettings, read: (outcome: Outcome) => unknown): Promise<unknown>
 }
 
 /**
@@ -96,6 +97,7 @@ export abstract class Delivery<Parts extends DeliveryParts = DeliveryParts> impl
   abstract complete(outcome: Outcome): void
   /** Ends the delivery with an error. `refusedBy` is the node that has sent it, if it is permanent. */
   abstract end(error: unknown, refusedBy?: Endpoint): void
+  protected abstract submit(endpoint: Endpoint): void
 
   get phase(): Phase {
     return this.#phase
@@ -236,10 +238,6 @@ export abstract class Delivery<Parts extends DeliveryParts = DeliveryParts> impl
     this.#number = number
     this.#sentMs = this.#startedMs = this.parts.runtime.now()
     if (this.command.type !== 'get') this.#takeSequence()
-  }
-
-  protected submit({ connection }: Endpoint): void {
-    connection.submit(this)
   }
 
   /** Records that a node has sent an outcome. */

@@ -74,10 +74,11 @@ export class Hedging {
     return connection.silentMs(nowMs) >= this.#afterMs
   }
 
-  #mayHedge({ command, token }: Call, nowMs: number): boolean {
-    const { counters, lateDeletes } = this.#parts
+  #mayHedge(call: Call, nowMs: number): boolean {
+    const { command, token } = call
+    const { counters, lateDeletes, scheduler } = this.#parts
     if (command.type !== 'get' || !this.#budget.allows(counters.requests)) return false
-    return !lateDeletes.precedes(command) && !this.writes.blocks(token, nowMs)
+    return !lateDeletes.precedes(command) && !scheduler.isBehind(call) && !this.writes.blocks(token, nowMs)
   }
 
   /** Returns the first replica of a call's key that responds and supports hedged reads. */
@@ -101,6 +102,7 @@ export class Hedging {
     counters.hedgedReads++
     replica.requests++
     if (isPaid) this.#budget.spend()
+    call.watchTags()
     call.hedgeWith(new Hedge(call, replica, { isPaid, route, counters, budget: this.#budget }))
   }
 }

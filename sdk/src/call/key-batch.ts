@@ -123,9 +123,9 @@ export class KeyBatch extends Delivery {
     this.#release(refusedBy)
   }
 
-  protected override submit(endpoint: Endpoint): void {
+  protected submit({ connection }: Endpoint): void {
     this.#encode()
-    super.submit(endpoint)
+    connection.submit(this)
   }
 
   #release(answeredBy: Endpoint | undefined): void {

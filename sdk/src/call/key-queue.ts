@@ -58,15 +58,19 @@ export class KeyQueue<C extends QueuedCall> {
   capacity = new KeyCapacity()
   /** Whether two of the queue's writes have needed separate round trips. If not, only an outage can explain a backlog. */
   hasConflicts = false
+  /** The last call that a check has found free of waiting invalidations, and the check in flight. */
+  checkedUpTo = 0
+  check: Promise<boolean> | undefined
   #firstWrite: C | undefined
   readonly #readsInFlight = new Set<C>()
   readonly #writesInFlight = new Set<C>()
   /** The writes whose attempt has failed, and which have neither been queued for a retry nor ended yet. */
   readonly #failedWrites = new Set<C>()
-  /** The reads that have failed at least once, and have not ended yet. */
-  readonly #failedReads = new Set<C>()
+  /** The unfinished reads that a new write could overtake, because they have failed or were not ready. */
+  readonly #delayedReads = new Set<C>()
   #waiting: Waiter<C>[] = []
   readonly #combine: Combine<C>
+  readonly #isReady: (call: C) => boolean
   readonly #onDrained: () => void
   /**
    * The call that most recently left the queue to be sent. If a node answers it, the waiting calls go to that node too.
@@ -76,8 +80,12 @@ export class KeyQueue<C extends QueuedCall> {
   #needsLeader = false
   #isDrained = false
 
-  /** `onDrained` is called once, when no call has to wait any more and the queue can be discarded. */
-  constructor(onDrained: () => void, combine: Combine<C>) {
+  /**
+   * `onDrained` is called once, when no call has to wait any more and the queue can be discarded. A call for which
+   * `isReady` is false has more to wait for, so it leaves alone.
+   */
+  constructor(onDrained: () => void, combine: Combine<C>, isReady: (call: C) => boolean = () => true) {
+    this.#isReady = isReady
     this.#combine = combine
     this.#onDrained = onDrained
   }
@@ -106,7 +114,7 @@ export class KeyQueue<C extends QueuedCall> {
   failed(call: C): void {
     this.#needsLeader = true
     if (isWrite(call.command)) this.#failedWrites.add(call)
-    else if (call.command.type === 'get') this.#failedReads.add(call)
+    else if (call.command.type === 'get') this.#delayedReads.add(call)
   }
 
   /** Returns whether a call in flight would overtake an earlier call that is waiting for its retry. */
@@ -140,17 +148,20 @@ export class KeyQueue<C extends QueuedCall> {
       const at = this.#waiting.findIndex((other) => other.call === call)
       if (at >= 0) this.#waiting.splice(at, 1)[0]?.resolve('ended')
     }
-    this.#failedReads.delete(call)
+    this.#delayedReads.delete(call)
     if (call === this.#leader && route?.isDefault) this.#needsLeader = false
     this.#advance(call === this.#leader || (route?.isDefault && !this.#needsLeader) ? route : undefined)
     // Discard the queue once the coordinator responds and only first attempts of reads remain. Waiting for those reads
     // too could take forever, because a hot key always has some in flight.
-    if (route?.isDefault && this.#waiting.length + this.#writesInFlight.size + this.#failedReads.size === 0)
+    if (route?.isDefault && this.#waiting.length + this.#writesInFlight.size + this.#delayedReads.size === 0)
       this.#drain()
   }
 
   *#calls(): Generator<C> {
-    for (const { call } of this.#waiting) yield call
+    for (const { call } of this.#waiting) {
+      if (!this.#isReady(call)) return
+      yield call
+    }
   }
 
   #removeInFlight(call: C): boolean {
@@ -161,7 +172,8 @@ export class KeyQueue<C extends QueuedCall> {
   #advance(route: KnownRoute<C> | undefined): void {
     if (this.#writesInFlight.size > 0) return
     if (this.#readsInFlight.size === 0) this.#combineFirst(route)
-    if (route !== undefined && this.#readsInFlight.size === 0) this.#sendRun(route)
+    const isRun = this.#waiting[0] === undefined || this.#isReady(this.#waiting[0].call)
+    if (route !== undefined && this.#readsInFlight.size === 0 && isRun) this.#sendRun(route)
     else this.#releaseNext(route)
     if (this.#writesInFlight.size + this.#readsInFlight.size === 0) this.#drain()
   }
@@ -178,7 +190,7 @@ export class KeyQueue<C extends QueuedCall> {
       if (waiter.call !== members[taken]) others.push(waiter)
       else {
         if (taken++ === 0) others.push(batch)
-        this.#failedReads.delete(waiter.call)
+        this.#delayedReads.delete(waiter.call)
         waiter.resolve('sent')
       }
     }
@@ -199,8 +211,11 @@ export class KeyQueue<C extends QueuedCall> {
     if (this.#readsInFlight.size === 0) this.#release(1, route)
   }
 
-  #release(count: number, route: KnownRoute<C> | undefined): void {
+  #release(count: number, known: KnownRoute<C> | undefined): void {
     for (const { call, resolve } of this.#waiting.splice(0, count)) {
+      const isReady = this.#isReady(call)
+      const route = isReady ? known : undefined
+      if (!isReady && call.command.type === 'get') this.#delayedReads.add(call)
       this.enter(call)
       this.#leader = route !== undefined || isWrite(call.command) ? call : undefined
       route?.send(call)

@@ -14,6 +14,7 @@ import { busyKeyError } from './key-capacity.ts'
 import { isOverwrite, isSlowIfPipelined, isWrite, KeyOrder, keyIdOf, mustWait, versionOf } from './key-order.ts'
 import { KeyQueue, type KnownRoute, type Waiter, type WaitResult } from './key-queue.ts'
 import { type FailedDelete, lateDeletesMax } from './late-deletes.ts'
+import { coveredMiss } from './late-invalidations.ts'
 
 export class KeyScheduler {
   readonly #parts: DeliveryParts
@@ -109,6 +110,25 @@ export class KeyScheduler {
       if (call.phase === 'sent' && !this.#queues.has(keyIdOf(call.command))) this.#enter(call)
   }
 
+  /** Returns whether a call must first follow a delete or an invalidation that has failed open. */
+  isBehind(call: Delivery): boolean {
+    const { lateDeletes } = this.#parts
+    if (lateDeletes.size === 0 || call.settings.skipsQueue) return false
+    return lateDeletes.precedes(call.command, call.number) || !this.#isReady(call)
+  }
+
+  /** Retries what a call must follow, and resolves with whether it may now be sent. */
+  async catchUp(call: Delivery): Promise<boolean> {
+    const { lateDeletes } = this.#parts
+    while (this.isBehind(call) && !call.hasEnded) {
+      if (!(await lateDeletes.sendBefore(call.command, call.number))) return false
+      const need = this.#needOf(call)
+      if (need === undefined || call.hasEnded || (need === 'check' && (await this.#isUncovered(call)))) continue
+      if (!(await lateDeletes.invalidations.send(call.command.cache))) return false
+    }
+    return true
+  }
+
   /** Returns whether a failed delete would overtake an earlier write of its key, or undo a later one that was sent. */
   blocks({ command, number }: FailedDelete): boolean {
     const isInTheWay = (call: Delivery) => isWrite(call.command) && (call.number <= number || call.phase === 'sent')
@@ -137,6 +157,31 @@ export class KeyScheduler {
     }
   }
 
+  readonly #isReady = (call: Delivery): boolean => this.#parts.lateDeletes.size === 0 || !this.#needOf(call)
+
+  /** Returns what a waiting invalidation requires of a call. A lock's entry has no tags, so a renewal needs nothing. */
+  #needOf({ carried, queue, settings }: Delivery): 'invalidation' | 'check' | undefined {
+    const needs = carried.map(({ command }) => this.#parts.lateDeletes.invalidations.neededBy(command))
+    if (needs.includes('invalidation')) return 'invalidation'
+    const unchecked = carried.some(({ number }, at) => needs[at] && number > (queue?.checkedUpTo ?? 0))
+    return unchecked && !settings.isUrgent ? 'check' : undefined
+  }
+
+  /** Reads a key's entry once for all calls that have begun, and resolves with whether it has no waiting tag. */
+  #isUncovered(call: Delivery): Promise<boolean> {
+    const { cache, key } = call.command
+    const queue = call.queue ?? this.#enter(call)
+    const upTo = this.#parts.counters.requests
+    queue.check ??= this.#parts
+      .runAhead({ type: 'get', cache, key }, call.settings, (outcome) => outcome !== coveredMiss)
+      .then((result) => {
+        queue.check = undefined
+        if (result === true) queue.checkedUpTo = upTo
+        return result === true
+      })
+    return queue.check
+  }
+
   #callsOn(command: Command): Delivery[] {
     return this.#order.callsOn(command, this.#parts.fleet.tokenOf(command.key))
   }
@@ -145,7 +190,7 @@ export class KeyScheduler {
   #enter(call: Delivery): KeyQueue<Delivery> {
     const id = keyIdOf(call.command)
     const known = this.#queues.get(id)
-    const queue = known ?? new KeyQueue(() => this.#queues.delete(id), this.#combine)
+    const queue = known ?? new KeyQueue(() => this.#queues.delete(id), this.#combine, this.#isReady)
     if (known === undefined) {
       this.#queues.set(id, queue)
       queue.version = call.queue?.version ?? 0

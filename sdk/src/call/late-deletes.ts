@@ -4,7 +4,7 @@
  * commands for the same key wait for the delete, so this client never reads the stale value. The delete keeps its place
  * among the client's writes: it follows the earlier ones, and never undoes a later one.
  *
- * A tag invalidation that has failed open is retried in the same way, as a delete that precedes every key of its cache.
+ * A tag invalidation that has failed open is retried with them (late-invalidations.ts).
  */
 
 import { type DeleteCommand, RingholdError } from '../protocol/index.ts'
@@ -61,38 +61,34 @@ export class LateDeletes {
    */
   readonly #failed = new Map<string, FailedDelete[]>()
   readonly #sending = new Map<string, Promise<boolean>>()
-  readonly #invalidations: LateInvalidations
+  readonly invalidations: LateInvalidations
   readonly #backoff: Waiters
   #isRetrying = false
   #hasGivenUp = false
 
   constructor(options: LateDeletesOptions) {
     this.#options = options
-    this.#invalidations = new LateInvalidations(options)
+    this.invalidations = new LateInvalidations(options)
     this.#backoff = new Waiters(options.runtime)
   }
 
   /** The number of keys and tags that are waiting for a retry. */
   get size(): number {
-    return this.#failed.size + this.#invalidations.size
+    return this.#failed.size + this.invalidations.size
   }
 
   get counts(): { readonly lateDeletes: number; readonly lateInvalidations: number } {
-    return { lateDeletes: this.#failed.size, lateInvalidations: this.#invalidations.size }
+    return { lateDeletes: this.#failed.size, lateInvalidations: this.invalidations.size }
   }
 
-  /** Returns whether something must be retried before the call on a key with this number. Default: a new call. */
+  /** Returns whether a delete must be retried before the call on a key with this number. Default: a new call. */
   precedes(key: KeyOfCache, number = Number.POSITIVE_INFINITY): boolean {
-    return this.size > 0 && (this.#invalidations.blocks(key.cache) || this.#hasDeleteBefore(key, number))
-  }
-
-  #hasDeleteBefore(key: KeyOfCache, number: number): boolean {
-    return (this.#firstOf(keyIdOf(key))?.number ?? number) < number
+    return this.#failed.size > 0 && (this.#firstOf(keyIdOf(key))?.number ?? number) < number
   }
 
   /** Queues the invalidation of some tags, or an adapter's step of it. */
   addTags(cache: string, tags: readonly string[], step?: AdapterStep): void {
-    this.#invalidations.add(cache, tags, step)
+    this.invalidations.add(cache, tags, step)
     if (this.#hasGivenUp) this.giveUp()
     else if (!this.#isRetrying) void this.#retry()
   }
@@ -119,27 +115,25 @@ export class LateDeletes {
 
   /** Drops the failed delete of a key that the call with this number has since replaced or deleted. */
   overwritten(key: KeyOfCache, number: number): void {
-    while (this.#hasDeleteBefore(key, number)) this.#end(this.#firstOf(keyIdOf(key)) as FailedDelete, 'done')
+    while (this.precedes(key, number)) this.#end(this.#firstOf(keyIdOf(key)) as FailedDelete, 'done')
   }
 
-  /** Retries the invalidations and the delete that precede a call. Resolves with whether the call may now be sent. */
-  async sendBefore(key: KeyOfCache, number: number): Promise<boolean> {
-    while (this.precedes(key, number)) {
-      const hasTags = this.#invalidations.blocks(key.cache)
-      if (!(await (hasTags ? this.#invalidations.send(key.cache) : this.#sendOnce(keyIdOf(key))))) return false
-    }
+  /** Retries the deletes that precede a call. Resolves with whether the call may now be sent. */
+  async sendBefore(key: KeyOfCache, number?: number): Promise<boolean> {
+    while (this.precedes(key, number)) if (!(await this.#sendOnce(keyIdOf(key)))) return false
     return true
   }
 
-  /** Retries everything that precedes a scan of a cache. Resolves with whether the scan may now be sent. */
-  async sendBeforeScan(cache: string): Promise<boolean> {
+  /** Retries everything that precedes a scan of a cache, or of one key. Resolves with whether that may be sent. */
+  async sendBeforeScan(cache: string, key?: string): Promise<boolean> {
+    if (key !== undefined) return (await this.invalidations.send(cache)) && this.sendBefore({ cache, key })
     const ids = [...this.#failed.keys()].filter((id) => this.#firstOf(id)?.command.cache === cache)
-    return (await this.#invalidations.send(cache)) && (await this.#sendDeletes(ids))
+    return (await this.invalidations.send(cache)) && (await this.#sendDeletes(ids))
   }
 
   /** Retries everything once. */
   async sendAll(): Promise<void> {
-    await Promise.all([this.#invalidations.sendAll(), this.#sendDeletes([...this.#failed.keys()])])
+    await Promise.all([this.invalidations.sendAll(), this.#sendDeletes([...this.#failed.keys()])])
   }
 
   /** Starts the next retry at once, because the fleet is back. */
@@ -150,7 +144,7 @@ export class LateDeletes {
   /** Drops all pending deletes and invalidations, and reports them as lost. */
   giveUp(): void {
     this.#hasGivenUp = true
-    this.#invalidations.giveUp()
+    this.invalidations.giveUp()
     for (const failed of [...this.#failed.values()].flat()) this.#end(failed, 'lost')
   }
 

@@ -1,14 +1,29 @@
 /**
- * The tag invalidations that have failed open, which late-deletes.ts retries together with the failed deletes. The
- * client cannot know which keys have a tag, so all commands on the tag's cache wait for the invalidation.
+ * The tag invalidations that have failed open, which late-deletes.ts retries together with the failed deletes. While
+ * a tag waits, it covers the entries that have it, and affects no others:
+ *
+ *       a plain read                         asks for the entry's tags, and a covered hit counts as a miss
+ *       a write that carries the tag         follows the invalidation, which would otherwise delete it
+ *       a command that builds on the entry   reads its tags first, and follows the invalidation if it is covered
  */
-import { RingholdError } from '../protocol/index.ts'
-import { keyIdOf } from './key-order.ts'
+import {
+  type Command,
+  conditionOf,
+  type Miss,
+  type OperationSettings,
+  RingholdError,
+  typedOf,
+  unpackTags,
+} from '../protocol/index.ts'
+import { isOverwrite, isWrite, keyIdOf } from './key-order.ts'
 
 /** The most tags that wait for a retry, besides the deletes. Beyond that, the oldest one is dropped. */
 export const lateInvalidationsMax = 10_000
 /** The most tags in one retry, so that a long queue makes progress within each timeout. */
 const tagsPerRetry = 256
+
+/** The outcome of a read that has found a covered entry. */
+export const coveredMiss: Miss = { type: 'miss', reason: 'deleted' }
 
 /** The key of the cache's method with which an adapter queues its own step of an invalidation. */
 export const invalidateLater: unique symbol = Symbol.for('ringhold.invalidateLater')
@@ -51,6 +66,8 @@ export class LateInvalidations {
   readonly #waiting = new Map<string, WaitingTag>()
   /** The tags that wait for each step. No set is empty. */
   readonly #byStep = new Map<Step, Set<WaitingTag>>()
+  /** The results of `tagsOf`. A set never loses a tag, so it is replaced when one ends. */
+  readonly #snapshots = new Map<Step, Set<string>>()
   readonly #sending = new Map<Step, Promise<boolean>>()
   #failures = 0
 
@@ -62,9 +79,22 @@ export class LateInvalidations {
     return this.#waiting.size
   }
 
-  /** Returns whether the commands on a cache must wait. */
-  blocks(cache: string): boolean {
-    return this.#byStep.has(cache)
+  /** Returns a cache's waiting tags, if it has any. A reply that arrives after their invalidation still finds them. */
+  tagsOf(cache: string): ReadonlySet<string> | undefined {
+    const waiting = this.size > 0 ? this.#byStep.get(cache) : undefined
+    if (waiting && !this.#snapshots.has(cache))
+      this.#snapshots.set(cache, new Set(Array.from(waiting, ({ tag }) => tag)))
+    return waiting && this.#snapshots.get(cache)
+  }
+
+  /** Returns what must precede a command. A load's write does not build on the entry, and a lease reads no value. */
+  neededBy(command: Command): 'invalidation' | 'check' | undefined {
+    const waiting = this.tagsOf(command.cache)
+    if (waiting === undefined) return undefined
+    const operation: OperationSettings | undefined = typedOf(command)?.operation
+    if (command.type === 'set' && hasAnyTag(operation?.tags ?? command.tags, waiting)) return 'invalidation'
+    const isBlind = !isWrite(command) || isOverwrite(command) || conditionOf(command)?.type === 'lease'
+    return isBlind && operation === undefined ? undefined : 'check'
   }
 
   add(cache: string, tags: readonly string[], step: Step = cache): void {
@@ -75,6 +105,7 @@ export class LateInvalidations {
       const isNew = !this.#waiting.delete(id)
       this.#waiting.set(id, waiting)
       waiting.steps.set(step, number)
+      this.#snapshots.get(step)?.add(tag)
       this.#byStep.set(step, (this.#byStep.get(step) ?? new Set()).add(waiting))
       if (isNew) this.#options.onInvalidation({ cache, tag, state: 'waiting' })
     }
@@ -141,11 +172,16 @@ export class LateInvalidations {
     const others = this.#byStep.get(step)
     others?.delete(waiting)
     if (others?.size === 0) this.#byStep.delete(step)
+    this.#snapshots.delete(step)
     steps.delete(step)
     if (steps.size > 0) return
     this.#waiting.delete(keyIdOf({ cache, key: tag }))
     this.#options.onInvalidation({ cache, tag, state })
   }
+}
+
+export function hasAnyTag(packed: Uint8Array | undefined, tags: ReadonlySet<string> | undefined): boolean {
+  return packed !== undefined && tags !== undefined && unpackTags(packed).some((tag) => tags.has(tag))
 }
 
 function firstOf<T>(items: Iterable<T>, count: number): T[] {

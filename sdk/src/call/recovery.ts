@@ -116,7 +116,7 @@ export class Recovery {
     // While the key's coordinator is unknown or failing, one call may go to the coordinator and the next to a replica, so
     // calls on the key must queue to stay in order.
     const isFailing = fleet.coordinatorOf(call.command.key)?.breaker.failures !== 0
-    const isBlocked = scheduler.holdsBack(call) || lateDeletes.precedes(call.command)
+    const isBlocked = scheduler.holdsBack(call) || lateDeletes.precedes(call.command) || scheduler.isBehind(call)
     await (!call.settings.skipsQueue && (isFailing || isBlocked) ? this.sendInOrder(call) : this.send(call))
   }
 
@@ -208,7 +208,7 @@ export class Recovery {
 
   /** Sends a call to the node that the router chooses, waiting until one is available. */
   async send(call: Delivery): Promise<void> {
-    const { fleet, lateDeletes, availability, scheduler } = this.#parts
+    const { fleet, availability, scheduler } = this.#parts
     let hasHadLastChance = false
     while (!call.hasEnded) {
       call.moveTo('routing')
@@ -222,9 +222,7 @@ export class Recovery {
         if (call.hasEnded) return
         if (error !== undefined) return call.end(call.isInDoubt ? withUnknownOutcome(error) : error)
       }
-      const { command, number, settings } = call
-      const isUnblocked =
-        settings.skipsQueue || !lateDeletes.precedes(command, number) || (await lateDeletes.sendBefore(command, number))
+      const isUnblocked = !scheduler.isBehind(call) || (await scheduler.catchUp(call))
       if (call.hasEnded || this.#endIfOverwritten(call)) return
       const next = this.#nextNode(fleet.routes as Routes, call)
       if (next !== undefined && isUnblocked) {

@@ -13,6 +13,7 @@
 
 import { Task } from '../call/deadlocks.ts'
 import { settingsAfterWait } from '../call/delayed-calls.ts'
+import { coveredMiss } from '../call/late-invalidations.ts'
 import { type CacheSettings, type CallOptions, checkNames, checkTimeoutMs, givenSettings } from '../call-options.ts'
 import { copyOfEncoded, type Encoded, jsonType, lacksCodecFor } from '../codecs/codec.ts'
 import { getWithTagsCommand, listOf } from '../commands.ts'
@@ -530,7 +531,8 @@ function cachedValueDecoder(context: LoadingCache): ResultDecoder<GetCommand, Fo
 
 function newDecoder(context: LoadingCache): ResultDecoder<GetCommand, Found> {
   const read = (outcome: OutcomeOf<GetCommand>): Found => {
-    if (outcome.type === 'miss') return undefined
+    // The node would grant no lease for a key that still has a covered entry.
+    if (outcome.type === 'miss') return outcome === coveredMiss ? 'unreachable' : undefined
     if (outcome.contentType === lockType) return 'locked'
     const { hit, isMissing } = keptOf(outcome)
     const { version, ttlMs: freshMs = Number.POSITIVE_INFINITY } = hit

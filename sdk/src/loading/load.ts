@@ -16,6 +16,7 @@
 
 import type { CacheContext } from '../cache-context.ts'
 import { Task } from '../call/deadlocks.ts'
+import { hasAnyTag } from '../call/late-invalidations.ts'
 import { multiKeyInFlightMax } from '../call/multi-key-call.ts'
 import type { CallSettings } from '../call-options.ts'
 import { type Codec, checkSize, copyOfEncoded, type Encoded, encode, jsonType } from '../codecs/codec.ts'
@@ -456,7 +457,9 @@ async function store(request: LoadRequest, loaded: readonly Loaded[]): Promise<v
   const { settings } = request
   const { engine } = request.context
   const commands: (SetCommand | DeleteCommand)[] = []
-  for (const { load, write } of loaded) if (write !== undefined && !load.flight.isSuperseded) commands.push(write)
+  for (const each of loaded)
+    if (each.write !== undefined && !each.load.flight.isSuperseded && !isCovered(engine, each))
+      commands.push(each.write)
   const sentAt = nextTime()
   const results = await engine.stepAll(
     commands,
@@ -483,6 +486,11 @@ async function store(request: LoadRequest, loaded: readonly Loaded[]): Promise<v
   await release(request, unstored)
 }
 
+/** Returns whether a loaded value has a tag whose invalidation is waiting. The node would refuse it after that. */
+function isCovered({ lateDeletes }: Engine, { load, tags }: Loaded): boolean {
+  return tags !== 'unknown' && hasAnyTag(tags, lateDeletes.invalidations.tagsOf(load.command.cache))
+}
+
 /** Emits an error for the loads whose key has moved to another coordinator. */
 async function reportMoved(engine: Engine, loads: readonly Load[]): Promise<void> {
   // A previous coordinator forwards the write, so the reply can arrive before the client has fetched the new ring.
@@ -500,11 +508,12 @@ async function reportMoved(engine: Engine, loads: readonly Load[]): Promise<void
 async function release({ context: { engine }, settings }: LoadRequest, unstored: readonly Loaded[]): Promise<void> {
   const recorded = unstored.filter(({ load }) => load.lease.isRecorded)
   const commands = recorded.map(({ load, tags }) => load.lease.release(tags === 'unknown' ? undefined : tags))
+  const covered = recorded.map((each) => isCovered(engine, each))
   const sentAt = nextTime()
   await sendLeases(engine, commands, settings.call.timeoutMs, (reply, at) => {
     const { load, tags } = recorded[at] as Loaded
     const areTagsChecked = tags === undefined || (tags !== 'unknown' && load.lease.checksTags)
-    if (reply === 'accepted' && areTagsChecked) load.flight.confirm(sentAt)
+    if (reply === 'accepted' && areTagsChecked && !covered[at]) load.flight.confirm(sentAt)
   })
   for (const { load } of unstored) load.flight.confirm(0)
 }

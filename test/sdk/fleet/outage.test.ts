@@ -103,14 +103,14 @@ test('ten times more invalidations than the queue holds are reported, and displa
   t.strictSame(others, [{ ...deleted, state: 'waiting' }, 'RINGHOLD_INVALIDATION_LOST', { ...deleted, state: 'done' }])
 })
 
-test('a waiting invalidation precedes a scan and close, and holds up only its own cache', async (t) => {
+test('a waiting invalidation precedes a scan and close, and holds up only the writes with its tag', async (t) => {
   const { engine, cache, time, state } = await clientInOutage()
   state.error = undefined
   const failOnce = async (tag: string) => {
     state.status = 503
     await time.until(cache.invalidateTag(tag, failOpen))
-    t.match(await time.until(cache.lookup('a')), { reason: 'unreachable' })
-    t.match(await time.until(new Cache(clientStateOf(engine), 'other').set('a', 1)), { stored: true })
+    t.match(await time.until(cache.set('a', 1, { tags: [tag] })), { reason: 'unreachable' })
+    t.match(await time.until(new Cache(clientStateOf(engine), 'other').set('a', 1, { tags: [tag] })), { stored: true })
     Object.assign(state, { status: 204, tags: [] })
   }
   await failOnce('first')

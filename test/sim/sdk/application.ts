@@ -30,6 +30,8 @@ export class Application {
   replacedConnections = 0
   /** Whether topology requests get the previous answer again. */
   ignoresTopology = false
+  /** Whether tag invalidations are refused before they reach a node's store. */
+  failsInvalidations = false
   readonly #world: ApplicationWorld
   readonly #random: Random
   #topology: Topology | undefined
@@ -81,6 +83,7 @@ export class Application {
       const refuse = (error: RingholdError) => respond(error.status, problemOf(error, node.name))
       const refusal = port.refusal(headers)
       if (refusal !== undefined) refuse(refusal)
+      else if (cache !== undefined && this.failsInvalidations) refuse(new RingholdError('RINGHOLD_RING_UNSETTLED'))
       else if (cache !== undefined) {
         const what = { cache, tags: tags.split(',').map((tag) => tagHash(encodeTag(decodeURIComponent(tag)))) }
         node.cut(what, (isDone) => (isDone ? respond(204) : refuse(new RingholdError('RINGHOLD_RING_UNSETTLED'))))
