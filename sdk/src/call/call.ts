@@ -179,12 +179,17 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
   expire(): void {
     const { isDestroyed, recovery } = this.parts
     this.#batch?.memberTimedOut()
-    cancel(this)
-    const { id, isInDoubt, lastError: cause } = this.sender
-    const executed = id !== 0 || isInDoubt ? 'unknown' : 'no'
+    const [executed, cause] = [this.cancel(), this.sender.lastError]
     this.end(
       isDestroyed ? new RingholdError('RINGHOLD_CLOSED', { executed, cause }) : recovery.timedOut(this, executed),
     )
+  }
+
+  /** Abandons the attempt of a call that is about to end, and returns whether a node may have executed it. */
+  cancel(): 'no' | 'unknown' {
+    cancel(this)
+    const { id, isInDoubt } = this.sender
+    return id !== 0 || isInDoubt ? 'unknown' : 'no'
   }
 
   slow(): void {

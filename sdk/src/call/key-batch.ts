@@ -19,7 +19,7 @@ import {
 import { cancel } from '../transport/attempt.ts'
 import type { Call } from './call.ts'
 import { Delivery, type DeliveryParts } from './delivery.ts'
-import { isWrite, runLengthOf } from './key-order.ts'
+import { isOverwrite, isWrite, runLengthOf } from './key-order.ts'
 
 /**
  * An attempt has the earliest deadline of its members. After an outage, one of them is always about to time out, so no
@@ -108,16 +108,20 @@ export class KeyBatch extends Delivery {
 
   /**
    * Ends the batch with an error. If it was refused as a whole, for example by a coordinator of version 0.5.0, its
-   * members are sent without a batch. So are its reads in any case.
+   * members are sent without a batch. So are its reads in any case, and its plain sets and deletes if the nodes have
+   * forgotten its outcome, because each of those would be retried alone.
    */
   end(error: unknown, refusedBy?: Endpoint): void {
     if (!this.become('ended')) return
     const isRefused = error instanceof RingholdError && !error.retryable && error.executed === 'no' && !this.isInDoubt
+    const isForgotten = error instanceof RingholdError && error.facts.outcomeForgotten === true
     if (isRefused) this.queue?.capacity.batchEnded(0)
     for (const member of this.#members) {
       if (member.hasEnded) continue
       member.leaveBatch(true)
-      if (isRefused || !isWrite(member.command)) void this.parts.recovery.sendInOrder(member)
+      const isRepeated = isForgotten && isOverwrite(member.command)
+      if (isRepeated) member.mayHaveRun()
+      if (isRefused || isRepeated || !isWrite(member.command)) void this.parts.recovery.sendInOrder(member)
       else member.end(error)
     }
     this.#release(refusedBy)

@@ -148,7 +148,7 @@ export function mustWait(call: OrderedCall): boolean {
   return earlier !== undefined && !canPipeline(earlier.command, call.command)
 }
 
-/** Returns whether a new write could be pipelined, but the nodes would then need a round trip for each call. */
+/** Returns whether a new write could be pipelined, but would cost a round trip of its own between two nodes. */
 export function isSlowIfPipelined(call: OrderedCall): boolean {
   const { command } = call
   if (!isWrite(command)) return false
@@ -178,8 +178,11 @@ export function runLengthOf(calls: Iterable<WaitingCall>): number {
   return length
 }
 
-/** Returns the first of a key's waiting calls that fit into a batch, or none if pipelining them is at least as fast. */
-export function batchOf<C extends WaitingCall>(waiting: Iterable<C>): C[] {
+/**
+ * Returns the first of a key's waiting calls that fit into a batch, or none if pipelining them is at least as fast.
+ * `needsPeer` says whether the key's writes pass through a second node.
+ */
+export function batchOf<C extends WaitingCall>(waiting: Iterable<C>, needsPeer: boolean): C[] {
   const members: C[] = []
   let [bytes, touches, waits] = [0, 0, 0]
   let next: C | undefined
@@ -193,7 +196,7 @@ export function batchOf<C extends WaitingCall>(waiting: Iterable<C>): C[] {
     members.push(call)
   }
   const runLength = runLengthOf(next === undefined ? members : [...members, next])
-  const isRunSlow = touches > 1 || waits > nodeWaitsMax
+  const isRunSlow = needsPeer && (touches > 1 || waits > nodeWaitsMax)
   return members.length > runLength || (isRunSlow && members.length === runLength) ? members : []
 }
 

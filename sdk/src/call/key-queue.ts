@@ -18,7 +18,7 @@
 
 import type { RingholdError, Version } from '../protocol/index.ts'
 import { KeyCapacity } from './key-capacity.ts'
-import { batchOf, canPipeline, isBatch, isWrite, runLengthOf, type WaitingCall } from './key-order.ts'
+import { canPipeline, isBatch, isWrite, runLengthOf, type WaitingCall } from './key-order.ts'
 
 /** The fields of a call that are needed to keep calls on the same key in order. */
 export interface QueuedCall extends WaitingCall {
@@ -32,8 +32,8 @@ export interface Waiter<C> {
   readonly resolve: (result: WaitResult) => void
 }
 
-/** Returns the batch that takes the place of some waiting calls, or undefined if their key cannot use one now. */
-export type Combine<C> = (calls: readonly C[]) => Waiter<C> | undefined
+/** Returns the batch that takes the place of the first waiting calls, or undefined if they cannot use one now. */
+export type Combine<C> = (first: C, all: Iterable<C>) => (Waiter<C> & { readonly members: readonly C[] }) | undefined
 
 /** A route to a node that has just responded, which the queued calls can reuse. */
 export interface KnownRoute<C> {
@@ -181,13 +181,12 @@ export class KeyQueue<C extends QueuedCall> {
   /** Replaces the first waiting calls with a batch. Without a route, the reads before the first write go on their own. */
   #combineFirst(route: KnownRoute<C> | undefined): void {
     if (this.#waiting.length < 2 || (route === undefined && this.#waiting[0]?.call.command.type === 'get')) return
-    const members = batchOf(this.#calls())
-    const batch = members.length === 0 ? undefined : this.#combine(members)
+    const batch = this.#combine((this.#waiting[0] as Waiter<C>).call, this.#calls())
     if (batch === undefined) return
     let taken = 0
     const others: Waiter<C>[] = []
     for (const waiter of this.#waiting) {
-      if (waiter.call !== members[taken]) others.push(waiter)
+      if (waiter.call !== batch.members[taken]) others.push(waiter)
       else {
         if (taken++ === 0) others.push(batch)
         this.#delayedReads.delete(waiter.call)

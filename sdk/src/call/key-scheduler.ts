@@ -11,8 +11,17 @@ import { type AttemptFailure, cancel } from '../transport/attempt.ts'
 import { isExcused } from './blame.ts'
 import type { Delivery, DeliveryParts } from './delivery.ts'
 import { busyKeyError } from './key-capacity.ts'
-import { isOverwrite, isSlowIfPipelined, isWrite, KeyOrder, keyIdOf, mustWait, versionOf } from './key-order.ts'
-import { KeyQueue, type KnownRoute, type Waiter, type WaitResult } from './key-queue.ts'
+import {
+  batchOf,
+  isOverwrite,
+  isSlowIfPipelined,
+  isWrite,
+  KeyOrder,
+  keyIdOf,
+  mustWait,
+  versionOf,
+} from './key-order.ts'
+import { type Combine, KeyQueue, type KnownRoute, type WaitResult } from './key-queue.ts'
 import { type FailedDelete, lateDeletesMax } from './late-deletes.ts'
 import { coveredMiss } from './late-invalidations.ts'
 
@@ -42,7 +51,7 @@ export class KeyScheduler {
     if (this.#queues.size > 0 && !call.settings.skipsQueue && this.#queues.has(keyIdOf(call.command))) return true
     if (call.previous === undefined) return false
     if (mustWait(call)) return true
-    if (!isSlowIfPipelined(call)) return false
+    if (!isSlowIfPipelined(call) || !this.#needsPeer(call.command)) return false
     // Before the handshake, expect key batches. If the node has none, the calls are pipelined after the first replies.
     const isUnknown = this.#parts.fleet.coordinatorOf(call.command.key)?.connection.capabilities === 0
     return isUnknown || this.#acceptsBatches(call.command)
@@ -203,8 +212,10 @@ export class KeyScheduler {
     return queue
   }
 
-  readonly #combine = (members: readonly Delivery[]): Waiter<Delivery> | undefined => {
-    const { command, queue, number } = members.at(-1) as Delivery
+  readonly #combine: Combine<Delivery> = ({ command }, waiting) => {
+    const members = batchOf(waiting, this.#needsPeer(command))
+    if (members.length === 0) return undefined
+    const { queue, number } = members.at(-1) as Delivery
     if (queue === undefined || this.#parts.lateDeletes.precedes(command, number)) return undefined
     if (!this.#acceptsBatches(command)) return void queue.capacity.batchEnded(0)
     const token = this.#parts.fleet.tokenOf(command.key)
@@ -212,7 +223,17 @@ export class KeyScheduler {
     for (const each of [...members, call]) this.track(each, token)
     call.join(queue)
     call.moveTo('queued')
-    return { call, resolve: (result) => result === 'alone' && soon(() => void this.#parts.recovery.send(call)) }
+    const resolve = (result: WaitResult) => result === 'alone' && soon(() => void this.#parts.recovery.send(call))
+    return { call, members, resolve }
+  }
+
+  /** Returns whether a key's writes pass through a second node: a replica, or one that forwards them. */
+  #needsPeer({ key }: Command): boolean {
+    const { fleet } = this.#parts
+    const ring = fleet.routes?.ring
+    const endpoint = fleet.coordinatorOf(key)
+    const isDirect = endpoint?.forwards === false && endpoint.breaker.failures === 0
+    return ring?.members.length !== 1 && !(ring?.ownersPerToken === 1 && isDirect)
   }
 
   /**

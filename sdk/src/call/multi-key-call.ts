@@ -11,7 +11,6 @@ import type { CallSettings, ManyOptions } from '../call-options.ts'
 import { type Command, type OutcomeOf, RingholdError, withUnknownOutcome } from '../protocol/index.ts'
 import { soon } from '../time/timers.ts'
 import { traceFailure } from '../tracing/channels.ts'
-import { cancel } from '../transport/attempt.ts'
 import type { WaitingCommand, WaitingJob } from './backlog.ts'
 import { Call, type CallParts } from './call.ts'
 
@@ -243,7 +242,7 @@ class MultiKeyCall<C extends Command, R> implements WaitingJob {
     const sent = withUnknownOutcome(unsent)
     this.#timedOut = AbortSignal.abort(unsent)
     for (const call of this.#delayedCalls) {
-      if (this.#sharesTimeout(call.settings)) call.end(cancel(call) || call.isInDoubt ? sent : unsent)
+      if (this.#sharesTimeout(call.settings)) call.end(call.cancel() === 'unknown' ? sent : unsent)
     }
   }
 

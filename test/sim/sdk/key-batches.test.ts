@@ -19,8 +19,9 @@ async function run(
   t: Test,
   scenario: (world: SdkWorld, application: Application, key: string) => Promise<void>,
   options = {},
+  copies = 2,
 ): Promise<void> {
-  const { oracle } = await simulate({ seed: 1, nodes: 3, copies: 2, latencyMs: [linkMs, linkMs] }, async (world) => {
+  const { oracle } = await simulate({ seed: 1, nodes: 3, copies, latencyMs: [linkMs, linkMs] }, async (world) => {
     const application = await world.time.until(world.connect(options))
     const key = [...'abcdefghijklmnop'].find((each) => application.engine.fleet.ownerOf(each) === 'node-2') as string
     await world.time.until(application.cache.get(key))
@@ -256,3 +257,54 @@ test('the writes of 41 clients share round trips at the coordinator, and equal s
       t.ok(slowestOf(ended) <= 4, `the slowest call takes ${slowestOf(ended)} round trips`)
     }
   }))
+
+test('a lookup in a batch has the reason of its miss', (t) =>
+  run(t, async ({ time }, { cache }, key) => {
+    const reasonsInBatch = async () => {
+      const nothing = () => cache.set(key, 1, { ifPresent: true })
+      const lookup = () => cache.lookup(key).then((found) => !found.found && found.reason)
+      const results = await Promise.all([nothing(), nothing(), lookup(), cache.set(key, 1), cache.take(key), lookup()])
+      return [results[2], results[5]]
+    }
+    t.strictSame(await reasonsInBatch(), [undefined, 'deleted'])
+    t.strictSame(await reasonsInBatch(), ['deleted', 'deleted'])
+    await cache.set(key, 1, { ttlMs: 10 })
+    await time.sleep(500)
+    t.strictSame(await reasonsInBatch(), ['expired', 'deleted'])
+  }))
+
+test('with one copy, touches and alternating writes and reads take one round trip', (t) =>
+  run(
+    t,
+    async (world, { cache }, key) => {
+      const alternate = (at: number) => (at % 2 ? cache.get(key) : cache.increment(key))
+      for (const call of [alternate, () => cache.getAndTouch(key, { ttlMs })])
+        t.equal(Math.round(100 * slowestOf(await offer(world, 200, 0.2, call))), 100)
+    },
+    {},
+    1,
+  ))
+
+test('of a batch whose outcome is forgotten, only reads and plain sets and deletes are sent again, in order', (t) =>
+  run(
+    t,
+    async (world, { cache }, key) => {
+      const first = cache.increment(key)
+      const calls = [
+        cache.set(key, 1).then(({ stored }) => stored),
+        cache.increment(key),
+        cache.get(key),
+        cache.delete(key),
+        cache.set(key, 2, { ifAbsent: true }),
+        cache.get(key),
+        cache.set(key, 3).then(({ stored }) => stored),
+      ].map((call) => call.catch(({ executed }) => executed))
+      await first
+      await world.time.sleep(linkMs / 2)
+      world.named('node-2')?.end('down')
+      t.strictSame(await Promise.all(calls), [true, 'unknown', 1, true, 'unknown', undefined, true])
+      t.equal(await cache.get(key), 3)
+    },
+    { timeoutMs: 20_000 },
+    1,
+  ))

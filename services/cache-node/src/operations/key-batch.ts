@@ -160,7 +160,7 @@ class RunningBatch {
   }
 
   #read({ isWhole }: NodeCommand, entry: BatchEntry | undefined): Outcome {
-    if (entry === undefined) return { type: 'miss' }
+    if (entry === undefined) return { type: 'miss', reason: this.#version ? 'deleted' : this.#context.missReason }
     const { content, contentType, version, expiresAt, tags } = entry
     if (content.length > this.#valueBytesMax) throw tooLarge(content.length, this.#valueBytesMax)
     const ttlMs = ttlMsLeft(expiresAt, this.#context.now)

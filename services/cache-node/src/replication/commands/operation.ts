@@ -10,7 +10,7 @@
  * An operation travels as a `get` command if it only reads, and otherwise as a `set` command. Its reply comes back as the
  * value of a hit.
  */
-import type { Outcome, RingholdError, Version } from '@ringhold/sdk/protocol'
+import type { MissReason, Outcome, RingholdError, Version } from '@ringhold/sdk/protocol'
 import type { LargeCollections } from '../../observability/large-collections.ts'
 import { absenceOf, freshOf } from '../../store/content-types.ts'
 import { EntryHead } from '../../store/entry-head.ts'
@@ -60,6 +60,8 @@ export interface OperationContext {
 /** The context of a key batch, each of whose writes has a version of its own. */
 export interface KeyBatchContext extends OperationContext {
   readonly nextVersion: () => Version
+  /** Why the key has no entry before the batch, if the node remembers. */
+  readonly missReason?: MissReason | undefined
 }
 
 export interface OperationResult {
@@ -226,7 +228,8 @@ export class Operations {
       clock.accept(reserved + issued)
       return reserved + issued++
     }
-    return { now, wallMs, random, keyHash, nextVersion }
+    const missReason = this.#absence === 'never' ? undefined : this.#absence
+    return { now, wallMs, random, keyHash, nextVersion, missReason }
   }
 
   #run(command: NodeCommand, entry: OperationEntry | undefined, context: OperationContext): OperationResult {
