@@ -365,7 +365,7 @@ export class Cache<Value = unknown> {
    * If the lock may be lost, the job's signal is aborted, and the call rejects with RINGHOLD_LOCK_LOST when the job has
    * ended. Two callers can still hold the lock at the same time: see docs/using-the-sdk.md#take-a-best-effort-lock.
    *
-   * Text, or another plain value with a TTL, counts as a taken lock. Other data rejects with RINGHOLD_NOT_A_LOCK.
+   * A collection, or an object without a TTL, rejects with RINGHOLD_NOT_A_LOCK. Other values count as a taken lock.
    */
   withLock<T>(
     key: string,

@@ -61,7 +61,7 @@ test('a lock is lost if its key is deleted, and is not granted with too few copi
   await t.rejects(cutOff.withLock('report', never), { code: 'RINGHOLD_NO_NODES' })
 })
 
-test('a key that holds data rejects and is left alone, and text or a plain value with a TTL is a lock', async (t) => {
+test('a key that holds data rejects and is left alone, and a scalar, bytes or a value with a TTL is a lock', async (t) => {
   const client = await clientOf(t)
   const never = () => t.fail('the job ran')
   await client.hash('cart').set({ apples: '1' })
@@ -78,8 +78,8 @@ test('a key that holds data rejects and is left alone, and text or a plain value
     t.strictSame({ ...(await client.getBytes(key)), ttlMs }, { ...before, ttlMs })
   }
   const typed = client.cache('default', { codec: typedJson })
-  for (const [at, value] of ['token', 1, Buffer.from([255]), { since: new Date() }].entries()) {
-    await typed.set(`foreign-${at}`, value, { ifAbsent: true, ttlMs: at === 0 ? undefined : ttlMs })
+  for (const [at, value] of [{ since: new Date() }, '{token', 1, true, null, Buffer.from('[')].entries()) {
+    await typed.set(`foreign-${at}`, value, { ifAbsent: true, ttlMs: at === 0 ? ttlMs : undefined })
     t.strictSame(await client.withLock(`foreign-${at}`, never), { acquired: false })
   }
 })
@@ -113,4 +113,25 @@ test('a job that outlives its client keeps its lock until that expires, and the 
   const { result } = await startJob(client, () => until(() => client.status === 'closed', 'the client is closed'))
   await Promise.all([t.rejects(result, { code: 'RINGHOLD_CLOSED' }), client.close({ timeoutMs: 1 })])
   t.ok(await observer.has('report'))
+})
+
+test('over POST, a waiter waits at the node instead of polling, and holds up no other call', async (t) => {
+  const [holder, waiter] = [await clientOf(t), await clientOf(t, { transport: 'post' })]
+  await holder.set('report', 'a holder')
+  const sinceMs = performance.now()
+  const waiting = waiter.withLock('report', () => 1, { waitMs: patienceMs })
+  await until(() => waiter.stats().requests >= 4, 'the waiter requests its turn again')
+  t.ok(performance.now() - sinceMs >= 400, 'the first request has waited')
+  t.ok(await waiter.delete('report'))
+  t.strictSame(await waiting, { acquired: true, value: 1 })
+})
+
+test('over POST, more waiters than sockets all get their locks', async (t) => {
+  const client = await clientOf(t, { transport: 'post', connectionsMax: 2 })
+  const keys = Array.from({ length: 12 }, (_, at) => `lock-${at}`)
+  await client.setMany(keys.map((key) => [key, true]))
+  const waiting = Promise.all(keys.map((key) => client.withLock(key, String, { waitMs: patienceMs })))
+  await until(() => client.stats().requests >= 5 * keys.length, 'the excess polls')
+  await client.deleteMany(keys)
+  t.ok((await waiting).every(({ acquired }) => acquired))
 })

@@ -7,7 +7,7 @@
 
 import { keyIdOf } from '../call/key-order.ts'
 import type { CallSettings } from '../call-options.ts'
-import { formType } from '../codecs/codec.ts'
+import { msgpackType } from '../codecs/codec.ts'
 import { deleteCommand, getWithTagsCommand, setCommand, type Target } from '../commands.ts'
 import type { Engine } from '../engine.ts'
 import { waitMs } from '../loading/lease.ts'
@@ -150,12 +150,13 @@ export class LockKey {
   }
 
   /**
-   * Throws if the key holds data. Other code may take the same lock with a value of its own choice, so text and any
-   * plain value with a TTL count as a holder.
+   * Throws if the key holds data. Other code may take the same lock with a value of its own choice, so any plain value
+   * counts as a holder, except an object without a TTL.
    */
-  #checkType({ contentType, ttlMs }: StoredLock): void {
-    const isText = /^text\//i.test(contentType) || contentType === formType
-    if (isText || (ttlMs !== undefined && !contentType.startsWith(dataTypePrefix))) return
+  #checkType({ id: start, contentType, ttlMs }: StoredLock): void {
+    const isEncoded = contentType === msgpackType || contentType === this.#target.codec?.contentType
+    const isObject = isEncoded || (/^application\/.*json/i.test(contentType) && /^\s*[[{]/.test(start))
+    if (!contentType.startsWith(dataTypePrefix) && (ttlMs !== undefined || !isObject)) return
     const found = collectionTypeOf(contentType)?.noun ?? `value of the type ${contentType}`
     throw new RingholdError('RINGHOLD_NOT_A_LOCK', { detail: `the key of ${this.name} holds a ${found}` })
   }

@@ -14,13 +14,13 @@ export interface LockSettings {
 export type LockFinding = 'taken' | { readonly error: RingholdError; readonly settings: LockSettings }
 
 export interface LockCaller {
-  /** Called when the caller becomes the first, and when the queue gets its first finding. */
+  /** Called when the caller becomes the first or the second, and when the queue gets its first finding. */
   wake: () => void
 }
 
 export class LockQueue {
-  /** The ID with which a caller of this queue took the lock. It stays that of the first caller while its job runs. */
-  holderId = ''
+  /** The caller of this queue that took the lock last, and its ID. It stays the first caller while its job runs. */
+  holder: { readonly id: string; readonly caller: LockCaller } | undefined
   /** The read in flight that checks whether the lock was removed. Callers that are about to give up share it. */
   removalCheck: Promise<boolean> | undefined
   #finding: LockFinding | undefined
@@ -33,6 +33,12 @@ export class LockQueue {
 
   get first(): LockCaller | undefined {
     return this.#callers.values().next().value
+  }
+
+  /** The caller that checks now and then whether the lock of the first one's job was removed. */
+  get second(): LockCaller | undefined {
+    const [, second] = this.#callers
+    return second
   }
 
   get finding(): LockFinding | undefined {
@@ -54,6 +60,6 @@ export class LockQueue {
   leave(caller: LockCaller): void {
     if (!this.#callers.delete(caller)) return
     if (this.#callers.size === 0) this.#onEmpty()
-    else this.first?.wake()
+    for (const next of [this.first, this.second]) next?.wake()
   }
 }

@@ -6,7 +6,7 @@
  *                                └── wait for a turn at the coordinator, which begins at a release
  *
  * A caller that knows the lock to be contended begins with the turn. Turns only decide the order: the condition of the
- * write is what excludes a second holder. Where a request cannot wait, as over POST or at an older node, the caller polls.
+ * write is what excludes a second holder. Where a request cannot wait, as at an older node, the caller polls.
  */
 import { callSites } from '../call/deadlocks.ts'
 import { newLeaseId } from '../loading/lease.ts'
@@ -23,6 +23,8 @@ import type { Locks } from './locks.ts'
 const pollShare = 1 / 16
 const pollMsMin = 10
 const pollMsMax = 100
+/** How often a caller that waits behind a job of its own client checks that the job's lock still exists. */
+const removalCheckMs = 500
 
 export class LockWait {
   readonly #lock: LockKey
@@ -62,13 +64,17 @@ export class LockWait {
     return this.#queue.first === this.#caller
   }
 
+  get #holderId(): string {
+    return this.#queue.holder?.id ?? ''
+  }
+
   get #leftMs(): number {
     return this.#endMs - this.#locks.clock.now()
   }
 
   /** Returns whether the call may try to take the lock. If its time runs out, the first caller's finding is its result. */
   async #waitInClient(): Promise<boolean> {
-    const { holderId } = this.#queue
+    const holderId = this.#holderId
     const isBehindJob = this.#locks.running.has(holderId)
     if (isBehindJob) {
       // A job that has only started this call, and does not await it, has left the stack by then.
@@ -78,25 +84,36 @@ export class LockWait {
       // The finding is older than this call, which must reject if the fleet has failed since.
       await this.#lock.read(this.#signal, false)
     }
-    for (;;) {
+    for (let checkAtLeftMs: number | undefined; ; ) {
       this.#signal.throwIfAborted()
       const leftMs = this.#leftMs
       const finding = leftMs > 0 ? undefined : this.#queue.finding
       if (finding === 'taken') return (isBehindJob && (await this.#wasRemoved(holderId))) || this.#isFirst
       if (finding !== undefined && areEqual(finding.settings, this.#lock.settings)) throw finding.error
       if (finding !== undefined || this.#isFirst) return true
-      await this.#untilWoken(leftMs)
+      if (checkAtLeftMs !== undefined && leftMs <= checkAtLeftMs) {
+        checkAtLeftMs = undefined
+        this.#wasRemoved(this.#holderId).catch(() => {})
+      }
+      if (this.#queue.second === this.#caller) checkAtLeftMs ??= leftMs - removalCheckMs
+      await this.#untilWoken(leftMs - Math.max(0, checkAtLeftMs ?? 0))
     }
   }
 
-  /** Returns whether the lock of a running job is gone, as after a `delete`. The job notices only at its next renewal. */
+  /**
+   * Returns whether the lock of a running job is gone, as after a `delete`. The job notices that only at its next
+   * renewal, so it loses its place in the queue here.
+   */
   async #wasRemoved(holderId: string): Promise<boolean> {
     const queue = this.#queue
     if (!this.#locks.running.has(holderId)) return false
     queue.removalCheck ??= this.#lock
       .read(undefined, false)
       .then(
-        (stored) => stored === undefined,
+        (stored) => {
+          if (stored?.id !== holderId && queue.holder?.id === holderId) queue.leave(queue.holder.caller)
+          return stored === undefined
+        },
         () => false,
       )
       .finally(() => {
@@ -153,7 +170,8 @@ export class LockWait {
     const result = await this.#lock.acquire(this.#signal)
     this.#queue.note('taken')
     if (typeof result === 'string') return void this.#checkForDeadlock(result)
-    if (this.#isFirst || !this.#locks.running.has(this.#queue.holderId)) this.#queue.holderId = result.id
+    if (this.#isFirst || !this.#locks.running.has(this.#holderId))
+      this.#queue.holder = { id: result.id, caller: this.#caller }
     return result
   }
 

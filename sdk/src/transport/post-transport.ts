@@ -9,6 +9,9 @@
  *
  * No command fails because of the others in its request. If a proxy refuses a body as too large, its commands return
  * to the queue and leave in smaller requests.
+ *
+ * A node lets a command wait only if its request says so, because all replies leave together. The wait for a lock gets
+ * such a request of its own, as long as half of the sockets stay free. Other waits become polls.
  */
 
 import {
@@ -18,6 +21,7 @@ import {
   FrameWriter,
   framesContentType,
   type HttpReply,
+  isLockTurn,
   RingholdError,
   sentBytesOf,
   violated,
@@ -185,7 +189,9 @@ export class PostTransport implements Transport {
     const { limits, client, clientName = '' } = this.#options
     const writer = new FrameWriter()
     const pool = this.#pool
-    const keys = this.#keys
+    const waiter = 2 * (this.#active + 1) <= this.#options.connectionsMax ? this.#takeWaiter() : undefined
+    // No command on its key waits for a waiter.
+    const keys = waiter === undefined ? this.#keys : new KeysInFlight()
     const post = new Post({
       ...this.#options,
       keys,
@@ -206,7 +212,7 @@ export class PostTransport implements Transport {
     const deferred: Attempt[] = []
     const deferredKeys = new KeysInFlight()
     const bytesMax = this.#bodyLimit.bytesAt(this.#host.runtime.now())
-    for (const attempt of this.#queue) {
+    for (const attempt of waiter ?? this.#queue) {
       if (pending.size === batchCommandsMax || (pending.size > 0 && writer.length + bytesOf(attempt) > bytesMax)) break
       taken++
       if (attempt.isCancelled || attempt.withdraw?.()) continue
@@ -222,12 +228,22 @@ export class PostTransport implements Transport {
       const supported = this.capabilities ?? 0
       writeAttempt(this.#host.runtime, writer, attempt, supported, sendingOf(attempt, supported))
     }
-    this.#queue = [...deferred, ...this.#queue.slice(taken)]
-    if (pending.size === 0) return false
+    if (waiter === undefined) this.#queue = [...deferred, ...this.#queue.slice(taken)]
+    if (pending.size === 0) return waiter !== undefined
     this.#active++
     const { url, credentials = new Credentials() } = this.#options
-    post.send({ url, pool, credentials, bytesMax: problemBytesMax }, writer.take())
+    post.send(
+      { url, pool, credentials, bytesMax: problemBytesMax },
+      writer.take(),
+      waiter ? waitingHeaders : usualHeaders,
+    )
     return true
+  }
+
+  /** Removes from the queue a request for a lock's turn that wants to wait, and may be sent now. */
+  #takeWaiter(): Attempt[] | undefined {
+    const at = this.#queue.findIndex((each) => waitsForLock(each) && !this.#keys.mustWait(each, this))
+    return at < 0 ? undefined : this.#queue.splice(at, 1)
   }
 }
 
@@ -243,7 +259,8 @@ interface Oversized {
   readonly mayHaveRun: boolean
 }
 
-const headers = { 'content-type': framesContentType }
+const usualHeaders = { 'content-type': framesContentType }
+const waitingHeaders = { ...usualHeaders, prefer: 'wait=1' }
 
 interface PostOptions extends PendingRequestsOptions {
   readonly url: string
@@ -284,7 +301,7 @@ class Post implements Carrier {
   }
 
   /** Sends the request. `body` holds the frames of the commands in `pending`. */
-  send(target: HttpTarget, body: Uint8Array): void {
+  send(target: HttpTarget, body: Uint8Array, headers: Record<string, string>): void {
     const onResponse = (status: number, headers: HttpReply['headers']) => {
       this.#options.onResponse()
       return isOfFrames({ status, headers }) ? (chunk: Uint8Array) => this.#receive(chunk) : undefined
@@ -423,6 +440,10 @@ export class KeysInFlight {
     this.#byHash.delete(hash)
     this.#onFree()
   }
+}
+
+function waitsForLock({ command }: Attempt): boolean {
+  return command.type === 'lease' && command.waitMs > 0 && isLockTurn(command.condition)
 }
 
 function isWrite({ command }: Attempt): boolean {

@@ -88,6 +88,19 @@ test('waiters for a lock', async (t) => {
       t.equal(await stuck, 'RINGHOLD_LOCK_LOST')
     })
 
+    await scenario("waiters in a stuck job's client notice within a second that its lock was deleted", async (t) => {
+      const [{ cache, engine }, operator] = await connectFour(world)
+      const stuck = cache.withLock('i', () => time.sleep(5_000)).catch(({ code }) => code)
+      const order: number[] = []
+      const waiters = Array.from({ length: 10 }, (_, at) => cache.withLock('i', () => order.push(at), { waitMs }))
+      await time.sleep(2_100)
+      t.ok(engine.stats().requests < 10, 'only one of them checks')
+      await operator.cache.delete('i')
+      await time.sleep(1_000)
+      t.strictSame(order, [...waiters.keys()])
+      t.equal(await stuck, 'RINGHOLD_LOCK_LOST')
+    })
+
     await scenario("a client's other calls do not starve its renewals", async (t) => {
       const { cache, engine } = await world.connect({ inFlightMax: 2 })
       const job = async () => {

@@ -6,8 +6,8 @@
  *                                ├─► the client releases it   ├─► the next client in the queue has the turn
  *                                └─► `turnMsMax` passes      ─┘
  *
- * A request waits only briefly, and over POST not at all. Its client keeps its place for another `turnMsMax`, so that it
- * can ask again. Like leases, turns are not replicated, and keys with the same 32-bit hash share a queue.
+ * A request waits only briefly, and over POST often not at all. Its client keeps its place for another `turnMsMax`, so
+ * that it can ask again. Like leases, turns are not replicated, and keys with the same 32-bit hash share a queue.
  *
  * The waiters for a lock take turns in the same way, but no turn begins while the key has a value. A release therefore
  * wakes the first waiter, whose write of the lock ends its turn. An expiry is noticed at the next request.

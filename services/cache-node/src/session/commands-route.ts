@@ -34,6 +34,11 @@ const frames = { [framesContentType]: Type.String({ format: 'binary' }) }
 const schema = {
   operationId: 'executeFrames',
   summary: 'Execute binary protocol frames in one request, for SDK clients behind proxies',
+  fields: {
+    prefer: Type.String({
+      description: 'With wait=1, a lease command may wait as on a stream, which delays the reply.',
+    }),
+  },
   takes: { required: false, content: frames },
   replies: {
     200: { description: 'The reply frames, which also report errors.', content: frames, headers: [headerNames.ring] },
@@ -67,7 +72,8 @@ export const commandsRoute: FastifyPluginCallback<CommandsRouteOptions> = (app, 
     })
     const now = () => performance.now()
     const record = handler.recordOf?.(request.socket)
-    const session = new Session({ handler, record, transport, loop, now, commandsMax: batchCommandsMax })
+    const mayWait = headers.prefer === 'wait=1'
+    const session = new Session({ handler, record, transport, loop, now, mayWait, commandsMax: batchCommandsMax })
     whenClosed(raw, () => session.disconnected())
     session.sendHello()
     let bytes = 0

@@ -58,10 +58,12 @@ export interface ResponderOptions {
   /** Returns whether the client is keeping up with its output. */
   readonly hasRoom: () => boolean
   /**
-   * Whether a command may wait until another client releases a key's lease. It is false if all replies are sent in one
-   * HTTP response, because one waiting command would delay all others.
+   * Whether a command may wait until another client releases a key's lease. If all replies are sent in one HTTP
+   * response, the client must ask for that, because one waiting command delays all others.
    */
   readonly mayWait: boolean
+  /** Whether the connection lasts, so that it can carry invalidation messages. */
+  readonly isStream: boolean
 }
 
 /**
@@ -105,6 +107,7 @@ export class Responder implements ResultReceiver {
   readonly #onInvalidation: () => void
   readonly #hasRoom: () => boolean
   readonly #mayWait: boolean
+  readonly #isStream: boolean
   readonly #hit: HitFrame
   readonly #clock = new ClientClock()
   #client = 0
@@ -125,7 +128,8 @@ export class Responder implements ResultReceiver {
   readonly #missed: (MissedRead & { readonly deferred: DeferredResult })[] = []
   #isClosed = false
 
-  constructor({ handler, record, reader, names, writer, onReply, onInvalidation, hasRoom, mayWait }: ResponderOptions) {
+  constructor(options: ResponderOptions) {
+    const { handler, record, reader, names, writer, onReply, onInvalidation, hasRoom, mayWait, isStream } = options
     this.#handler = handler
     this.#record = record
     this.#reader = reader
@@ -135,6 +139,7 @@ export class Responder implements ResultReceiver {
     this.#onInvalidation = onInvalidation
     this.#hasRoom = hasRoom
     this.#mayWait = mayWait
+    this.#isStream = isStream
     this.#hit = new HitFrame(writer)
   }
 
@@ -250,7 +255,7 @@ export class Responder implements ResultReceiver {
       return
     }
     this.#hit.command = command
-    if (command.isWatching && this.#mayWait) this.#hit.watch ??= this.#openWatch()
+    if (command.isWatching && this.#isStream) this.#hit.watch ??= this.#openWatch()
     try {
       if (isTyped) this.#attachProgram(command)
       const executed = this.#handler.execute(command, origin, this.#hit, receivedAt, this.#record)

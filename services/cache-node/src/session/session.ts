@@ -43,6 +43,8 @@ export interface SessionOptions extends ClientReaderOptions {
   readonly record?: ClientRecord | undefined
   /** The most commands that the session accepts in total. Default: unlimited. */
   readonly commandsMax?: number
+  /** Whether a command may wait for a lease. Default: only without `commandsMax`. */
+  readonly mayWait?: boolean
 }
 
 /** A session stops reading commands while this many of its commands are waiting for another node. */
@@ -85,7 +87,7 @@ export class Session extends ClientReader {
     this.#writer = writer
     this.#reader = reader
     this.input = new FrameBuffer(reader)
-    const mayWait = options.commandsMax === undefined
+    const isStream = options.commandsMax === undefined
     const onReply = () => this.workSoon(this.#responder.inFlight === 0)
     const onInvalidation = () => this.workSoon()
     const hasRoom = () => writer.length < outputBytes && !transport.isFull(outputBytes)
@@ -95,7 +97,8 @@ export class Session extends ClientReader {
       reader,
       names,
       writer,
-      mayWait,
+      isStream,
+      mayWait: options.mayWait ?? isStream,
       onReply,
       onInvalidation,
       hasRoom,
