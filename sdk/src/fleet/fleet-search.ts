@@ -19,6 +19,8 @@ export const formerFleetsMax = 4
 /** The most addresses of one former fleet that a search tries. */
 const addressesTriedMax = 5
 
+/** While its connections hold, a client with direct routing checks a seed once in this many periodic polls. */
+const pollsPerSeedCheck = 12
 /** How many connections a search opens to a seed, because a load balancer may have only one node of another fleet. */
 const seedProbes = 8
 /** How often a client with forwarded routing repeats those probes before it moves, and the pause in between. */
@@ -59,7 +61,9 @@ export class FleetSearch {
   readonly #request: TopologyRequest
   #former: FormerFleet[] = []
   #nextSearchMs = 0
-  #nextSeedCheckMs: number
+  #seedCheckedMs: number
+  /** The checks that come early, one for each seed, because a poll has failed or has needed another address. */
+  #earlyChecks = 0
   #seedChecks = 0
 
   constructor(options: FleetSearchOptions, request: TopologyRequest) {
@@ -68,7 +72,7 @@ export class FleetSearch {
     this.#fleet = options.fleet
     this.#seeds = options.seeds
     this.#request = request
-    this.#nextSeedCheckMs = options.runtime.now() + options.checkIntervalMs / 2
+    this.#seedCheckedMs = options.runtime.now()
   }
 
   /** Returns the topology at an address, or undefined if the request fails. */
@@ -78,16 +82,19 @@ export class FleetSearch {
   }
 
   /** Checks where the next seed leads, at most once per periodic poll. Returns the fleet to move to, if any. */
-  async checkSeedIfDue(): Promise<Candidate | undefined> {
+  async checkSeedIfDue(hasChanged: boolean): Promise<Candidate | undefined> {
     const { fleet, seeds, checkIntervalMs, onForeignSeed } = this.#options
     const { identity } = fleet
-    if (identity?.id === undefined || this.#runtime.now() < this.#nextSeedCheckMs) return undefined
-    this.#nextSeedCheckMs = Number.POSITIVE_INFINITY
+    if (hasChanged) this.#earlyChecks = seeds.length
+    const polls = fleet.gateway === undefined && this.#earlyChecks <= 0 ? pollsPerSeedCheck : 1 / 2
+    if (!identity?.id || this.#runtime.now() < this.#seedCheckedMs + polls * checkIntervalMs) return undefined
+    this.#earlyChecks--
+    this.#seedCheckedMs = Number.POSITIVE_INFINITY
     const url = seeds[this.#seedChecks++ % seeds.length] as string
     const answer = await this.#request(url, identity.id)
     const isForeign = answer.type === 'reply' && isOtherFleet(answer.error)
     const found = isForeign && fleet.gateway !== undefined ? await this.successor([], [url]) : undefined
-    this.#nextSeedCheckMs = this.#runtime.now() + checkIntervalMs / 2
+    this.#seedCheckedMs = this.#runtime.now()
     if (!isForeign || fleet.identity?.id !== identity.id) return undefined
     return found === undefined || isSameFleet(identity, found.topology) ? void onForeignSeed(url) : found
   }

@@ -171,6 +171,7 @@ export class TopologyRefresher {
     const beganMs = this.#runtime.now()
     this.#refreshes++
     const previousEndMs = this.#lastEndMs
+    const previousUrl = this.hasFailed ? undefined : this.sourceUrl
     const result = await this.#find()
     this.#lastEndMs = this.#runtime.now()
     this.lastFetchMs = this.#lastEndMs - beganMs
@@ -185,7 +186,8 @@ export class TopologyRefresher {
     if (routes && routes.ring !== before?.ring) onRing(routes, before)
     if (routes?.ring !== before?.ring || fleet.identity?.id !== fleetId) this.changed.notify()
     void this.#moveTo(this.#search.formerIfDue())
-    if (before !== undefined && !availability.isSilent) void this.#moveTo(this.#search.checkSeedIfDue())
+    if (before !== undefined && !availability.isSilent)
+      void this.#moveTo(this.#search.checkSeedIfDue(this.sourceUrl !== previousUrl))
   }
 
   /** Adopts the topology of a former fleet that has reappeared, of the client's own fleet, or of its successor. */

@@ -7,7 +7,7 @@ import type { Pool } from 'undici'
 import { type HttpReply, RingholdError } from '../protocol/index.ts'
 import { soon, systemRuntime, type Timer, Waiters } from '../time/timers.ts'
 import { builtinClientOf } from '../tuning/reused-buffer-socket.ts'
-import { ConnectTimeout, type TlsOptions } from './upgrade.ts'
+import { ConnectTimeout, ownContext, type TlsOptions } from './upgrade.ts'
 
 export interface Abortable {
   abort(reason: Error): void
@@ -214,7 +214,8 @@ export class BuiltinPool implements HttpPool {
       request.end(body ?? undefined)
     }
     try {
-      send()
+      if (path === '/v1/topology') ownContext.runInAsyncScope(send)
+      else send()
     } catch (error) {
       soon(() => fail(error as Error))
     }

@@ -1,4 +1,6 @@
 /** One HTTP request to a node, with its access token and its response, whichever pool of connections carries it. */
+
+import { AsyncResource } from 'node:async_hooks'
 import { errorOf, type HttpReply, isProxyFailure, RingholdError } from '../protocol/index.ts'
 import { type AttemptFailure, connectionFailure } from './attempt.ts'
 import { type Authenticator, type NodeReply, renewalsMax, type TokenHeaders } from './credentials.ts'
@@ -52,6 +54,8 @@ export class HttpExchange implements ResponseHandler {
   #bytes = 0
   #token: TokenHeaders = {}
   #renewals = 0
+  /** The caller's async context, in which the `token` function runs even if the request was sent outside it. */
+  readonly #context = new AsyncResource('RingholdRequest')
 
   /** Sends the request. `onEnd` is called exactly once, unless the exchange is aborted. */
   constructor(target: HttpTarget, request: ExchangeRequest, onEnd: (exchanged: Exchanged) => void) {
@@ -115,7 +119,8 @@ export class HttpExchange implements ResponseHandler {
     this.#status = 0
     this.#chunks = []
     this.#bytes = 0
-    this.#target.credentials.renewed(this.#token).then(
+    const renewed = this.#context.runInAsyncScope(() => this.#target.credentials.renewed(this.#token))
+    renewed.then(
       (token) => (token === undefined ? this.#end(answered) : this.#send(token)),
       (error) => this.#end({ type: 'reply', error, ring: undefined }),
     )
@@ -128,7 +133,7 @@ export class HttpExchange implements ResponseHandler {
 
   onStaleConnection(): void {
     this.#target.credentials.noteResult?.(false)
-    if (!this.#hasEnded) this.#begin()
+    if (!this.#hasEnded) this.#context.runInAsyncScope(this.#begin, this)
   }
 
   #begin(): void {

@@ -1,5 +1,6 @@
 /** Opens a stream with an HTTP/1.1 Upgrade request. By default it upgrades to the clients' binary protocol. */
 
+import { AsyncResource } from 'node:async_hooks'
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
@@ -60,6 +61,12 @@ export interface UpgradeOptions {
 
 export type Upgrade = (url: string, options: UpgradeOptions) => Promise<Upgraded>
 
+/**
+ * The async context in which this module was loaded. The client's polls and connections start in it, because a tracing
+ * agent would otherwise add them for ever to the request that first used the client.
+ */
+export const ownContext = new AsyncResource('RingholdClient')
+
 /** The supported subset of the options of Node's `tls.connect`. */
 export type TlsOptions = Pick<
   ConnectionOptions,
@@ -91,7 +98,14 @@ export async function upgradeWith(
   options: UpgradeOptions,
   open: Upgrade = upgrade,
 ): Promise<Upgraded> {
-  const upgraded = await authenticatedUpgrade(credentials, (headers) => open(url, { ...options, headers }))
+  const start = (headers: TokenHeaders) => ownContext.runInAsyncScope(open, undefined, url, { ...options, headers })
+  const upgraded = await authenticatedUpgrade(credentials, start)
+  if (upgraded.type === 'upgraded') {
+    // The socket's events lead to the application's callbacks, which keep the caller's context.
+    const { socket, listen } = upgraded
+    socket.emit = AsyncResource.bind(socket.emit)
+    return { ...upgraded, listen: (receive) => listen(AsyncResource.bind(receive)) }
+  }
   const error = upgraded.type === 'declined' ? upgraded.problem : undefined
   const isUnusable = error?.code === 'RINGHOLD_NOT_READY' || error?.code === 'RINGHOLD_OTHER_FLEET'
   return isUnusable ? { type: 'failed', error } : upgraded

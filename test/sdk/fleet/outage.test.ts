@@ -174,3 +174,25 @@ test('a strict call on a whole cache waits for the end of an outage', async (t) 
   state.status = 204
   t.strictSame(await time.until(Promise.all([early, late])), [undefined, 0])
 })
+
+test('an idle client checks its seed once a minute, and sooner if it forwards or a poll has failed', async (t) => {
+  for (const routing of ['direct', 'forwarded'] as const) {
+    const time = new VirtualTime()
+    const node = new ScriptedNode(time)
+    const answer = await node.topology()
+    if (answer.type === 'topology') Object.assign(answer.reply?.topology ?? {}, { fleetIds: ['a'.repeat(32)] })
+    let error: RingholdError | undefined
+    node.topology = async () => (error ? { type: 'refused', error, ring: undefined } : answer)
+    const host = { runtime: time.runtimeOf(seededRandom(1)), openConnection: () => node }
+    const engine = new Engine(settingsOf({ nodes: node.url, routing }), host)
+    await time.until(engine.connect())
+    const opened = t.capture(engine.fleet, 'borrowConnection', engine.fleet.borrowConnection)
+    const checksIn = (ms: number) => time.until(time.sleep(ms)).then(() => opened().length)
+    const checks = await checksIn(140_000)
+    t.ok(routing === 'direct' ? checks === 2 : checks > 20, `${checks} checks with ${routing} routing`)
+    error = new RingholdError('RINGHOLD_CONNECTION_LOST')
+    await checksIn(7_000)
+    error = undefined
+    t.equal(await checksIn(2_000), 1)
+  }
+})
