@@ -117,15 +117,7 @@ export class Engine implements CallParts {
   readonly scheduler: KeyScheduler = new KeyScheduler(this, (members) => new KeyBatch(this, members as Call[]))
   readonly backlog = new Backlog()
   readonly budget = new RetryBudget()
-  readonly counters: Counters = {
-    requests: 0,
-    retries: 0,
-    redirects: 0,
-    timeouts: 0,
-    failures: 0,
-    hedgedReads: 0,
-    hedgeWins: 0,
-  }
+  readonly counters = { requests: 0, retries: 0, redirects: 0, timeouts: 0, failures: 0, hedgedReads: 0, hedgeWins: 0 }
   readonly lateDeletes: LateDeletes
   readonly wholeCalls: WholeCalls
   readonly delayed: DelayedCalls = new DelayedCalls(this)
@@ -196,7 +188,10 @@ export class Engine implements CallParts {
       onRing: (routes, before) => this.#onRing(routes, before),
       onFetched: (isFirst) => this.routing.fetched(isFirst),
       onForeignSeed: (url) => this.#onForeignSeed(url),
-      onUnanswered: () => this.#onUnanswered(),
+      onUnanswered: () => {
+        this.#endCallsInOutage()
+        for (const feature of this.#features) feature.fetchUnanswered?.()
+      },
       onError: (error) => this.events.report(error),
     })
     this.routing = new RoutingChoice({
@@ -530,11 +525,6 @@ export class Engine implements CallParts {
     // The status can change in the middle of a call's recovery, which must finish before that call is ended.
     if (isAway) this.runtime.setImmediate(() => this.#endCallsInOutage())
     else this.lateDeletes.resume()
-  }
-
-  #onUnanswered(): void {
-    this.#endCallsInOutage()
-    for (const feature of this.#features) feature.fetchUnanswered?.()
   }
 
   #endCallsInOutage(): void {

@@ -3,7 +3,7 @@
  * request to a random node, and that node runs the operation across the fleet.
  */
 
-import { type AnyNodeRequest, sendToAnyNode } from './call/any-node.ts'
+import { type AnyNodeRequest, sendToAnyNode } from './call/plain-calls.ts'
 import { tagPathsOf } from './call/tag-requests.ts'
 import { type CallOptions, type CallSettings, strictSettingsOf } from './call-options.ts'
 import { storedPrefixesOf } from './commands.ts'

@@ -134,29 +134,27 @@ export class Hedge implements Attempt {
   /** Whether the replica has yet to answer. */
   isPending = true
   readonly #call: Call
-  readonly #counters: Counters
-  readonly #budget: HedgeBudget
+  readonly #options: HedgeOptions
   #route: (() => void) | undefined
   #isPaid: boolean
 
-  constructor(call: Call, endpoint: Endpoint, { isPaid, route, counters, budget }: HedgeOptions) {
+  constructor(call: Call, endpoint: Endpoint, options: HedgeOptions) {
     // Copy the get without its subscription to near cache invalidations, because only the coordinator sends those.
     const { cache, key, isWhole, typed } = call.command as GetCommand
-    this.command = { type: 'get', cache, key, isWhole, typed, isDuplicate: route === undefined }
+    this.command = { type: 'get', cache, key, isWhole, typed, isDuplicate: options.route === undefined }
     this.endpoint = endpoint
     this.#call = call
-    this.#route = route
-    this.#isPaid = isPaid
-    this.#counters = counters
-    this.#budget = budget
+    this.#route = options.route
+    this.#isPaid = options.isPaid
+    this.#options = options
   }
 
   succeed(outcome: Outcome): void {
     if (outcome.type === 'held') this.fail()
     else {
       this.isPending = false
-      this.#counters.hedgeWins++
-      if (this.#route !== undefined) this.#budget.earn()
+      this.#options.counters.hedgeWins++
+      if (this.#route !== undefined) this.#options.budget.earn()
       this.#call.answeredBy(this.endpoint, outcome)
     }
   }
@@ -183,7 +181,7 @@ export class Hedge implements Attempt {
   }
 
   #pay(): void {
-    if (!this.#isPaid) this.#budget.spend()
+    if (!this.#isPaid) this.#options.budget.spend()
     this.#isPaid = true
   }
 }

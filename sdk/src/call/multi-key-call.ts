@@ -81,15 +81,13 @@ class MultiKeyCall<C extends Command, R> implements WaitingJob {
   readonly #calls: readonly Call<C, R>[]
   readonly #parts: CallParts
   readonly #settings: CallSettings
-  readonly #ownSettings: MultiKeyOptions<C, R>['ownSettings']
+  readonly #options: MultiKeyOptions<C, R>
   /** The index of the next call to start. */
   #next = 0
   /** The number of started calls, including those that were started early to keep a key's commands in order. */
   #started = 0
   #inFlight = 0
   #bytesInFlight = 0
-  readonly #onProgress: ManyOptions['onProgress']
-  readonly #doneBefore: number
   /** Whether the in-flight limits have made the job wait. */
   #hasWaited = false
   /** The calls in flight that were started after the job first had to wait. */
@@ -116,17 +114,11 @@ class MultiKeyCall<C extends Command, R> implements WaitingJob {
     this.#ended(call)
   }
 
-  constructor(
-    parts: CallParts,
-    commands: readonly C[],
-    { settings, ownSettings, read, onProgress, doneBefore = 0 }: MultiKeyOptions<C, R>,
-  ) {
+  constructor(parts: CallParts, commands: readonly C[], options: MultiKeyOptions<C, R>) {
     this.#parts = parts
-    this.#settings = settings
-    this.#ownSettings = ownSettings
-    this.#onProgress = onProgress
-    this.#doneBefore = doneBefore
-    this.#calls = commands.map((command) => new Call(parts, command, read))
+    this.#options = options
+    this.#settings = options.settings
+    this.#calls = commands.map((command) => new Call(parts, command, options.read))
   }
 
   get values(): (R | undefined)[] {
@@ -137,7 +129,7 @@ class MultiKeyCall<C extends Command, R> implements WaitingJob {
     return new Promise((resolve, reject) => {
       this.#resolve = resolve
       this.#reject = reject
-      if (this.#calls.length === 0 && this.#doneBefore > 0) this.#reportProgress()
+      if (this.#calls.length === 0 && this.#options.doneBefore) this.#reportProgress()
       void this.#begin()
     })
   }
@@ -194,7 +186,7 @@ class MultiKeyCall<C extends Command, R> implements WaitingJob {
   }
 
   #settingsOf({ command }: Call<C, R>): CallSettings {
-    const settings = this.#ownSettings?.get(command) ?? this.#settings
+    const settings = this.#options.ownSettings?.get(command) ?? this.#settings
     const hasTimedOut = this.#timedOut !== undefined && this.#sharesTimeout(settings) && !settings.signal?.aborted
     return hasTimedOut ? { ...settings, signal: this.#timedOut } : settings
   }
@@ -257,9 +249,9 @@ class MultiKeyCall<C extends Command, R> implements WaitingJob {
   }
 
   #reportProgress(): void {
-    const onProgress = this.#onProgress
-    const total = this.#doneBefore + this.#calls.length
-    const done = this.#doneBefore + this.#started - this.#inFlight
+    const { onProgress, doneBefore = 0 } = this.#options
+    const total = doneBefore + this.#calls.length
+    const done = doneBefore + this.#started - this.#inFlight
     if (onProgress !== undefined && (done % multiKeyInFlightMax === 0 || done === total))
       soon(() => onProgress({ done, total }))
   }

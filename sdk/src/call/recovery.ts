@@ -191,8 +191,7 @@ export class Recovery {
     const endpoint =
       untried.find(({ breaker }) => breaker.allows(this.#parts.runtime.now())) ??
       (this.#parts.availability.isAway ? undefined : untried[0])
-    if (endpoint === undefined) return undefined
-    return { endpoint, isDirect: false }
+    return endpoint && { endpoint, isDirect: false }
   }
 
   /**
@@ -360,32 +359,20 @@ export class Recovery {
     return false
   }
 
-  /**
-   * Returns the facts about a call that the router needs. If all nodes deduplicate writes, every write counts as safe
-   * to retry.
-   */
+  /** Returns the facts about a call that the router needs. If all nodes deduplicate, every write is safe to retry. */
   #routed({ command, attempts }: Delivery): RoutedCall {
-    return {
-      key: command.key,
-      isRepeatable: isIdempotent(command) || this.#parts.fleet.deduplicates,
-      attempts,
-    }
+    return { key: command.key, isRepeatable: isIdempotent(command) || this.#parts.fleet.deduplicates, attempts }
   }
 
   #unreachable(call: Delivery): RingholdError {
     const { fleet, refresher } = this.#parts
     void refresher.refresh()
-    const reports: string[] = []
+    const reportOf = ({ url, lastError }: Endpoint) => `${url} (${lastError?.facts.detail ?? 'timed out'})`
     const gateways = fleet.gateway === undefined ? [] : fleet.entrances()
-    for (const { url, lastError } of gateways) reports.push(`${url} (${lastError?.facts.detail ?? 'timed out'})`)
+    const reports = gateways.map(reportOf)
     for (const { name } of gateways.length > 0 ? [] : (fleet.routes?.ring.members ?? [])) {
       const url = fleet.urls.get(name)
-      if (url === undefined) {
-        reports.push(`${name} (no usable address)`)
-        continue
-      }
-      const { facts } = fleet.endpoint(url).lastError ?? { facts: { detail: 'timed out' } }
-      reports.push(`${name} ${url} (${facts.detail})`)
+      reports.push(url === undefined ? `${name} (no usable address)` : `${name} ${reportOf(fleet.endpoint(url))}`)
     }
     return new RingholdError('RINGHOLD_NO_NODES', {
       detail: `no node could be reached: ${reports.join(', ')}`,

@@ -2,8 +2,7 @@
 
 import type { CallSettings } from '../call-options.ts'
 import { encodeTag } from '../protocol/index.ts'
-import { sendToAnyNode } from './any-node.ts'
-import type { PlainCaller } from './plain-calls.ts'
+import { type PlainCaller, sendToAnyNode } from './plain-calls.ts'
 
 /** The maximum length of the tag list in one request path. Nodes accept request heads of up to 16 KiB. */
 const pathCharsMax = 8_000
