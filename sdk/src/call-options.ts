@@ -78,7 +78,7 @@ export interface CallSettings {
    * ahead of the commands that wait to be sent. A lock has one such call at a time, which bounds their number.
    */
   readonly isUrgent?: boolean
-  /** Whether the call bypasses its key's queue, because the queued calls are waiting for it. */
+  /** Whether the call bypasses its key's queue, and is ordered with no other call. */
   readonly skipsQueue?: boolean
 }
 

@@ -18,7 +18,7 @@ export class Holder {
   /** Why the lock was lost, or undefined if it was not. */
   loss: RingholdError | undefined
   readonly #lock: LockKey
-  readonly #id: string
+  readonly id: string
   readonly #job: AbortController
   readonly #onLoss: () => void
   /** Aborted when the lock is lost or about to be released, which ends the renewals. */
@@ -33,7 +33,7 @@ export class Holder {
   /** Starts renewing the lock. If it is lost, `job` is aborted and `onLoss` is called. */
   constructor(lock: LockKey, { id, version, sentMs }: Grant, job: AbortController, onLoss: () => void) {
     this.#lock = lock
-    this.#id = id
+    this.id = id
     this.#job = job
     this.#onLoss = onLoss
     this.#version = version
@@ -51,12 +51,16 @@ export class Holder {
     this.#onLoss()
   }
 
+  renewNow(): void {
+    this.#renew(this.#ended.signal).catch(() => {})
+  }
+
   /** Ends the renewals and releases the lock. Afterwards `loss` says whether it was held throughout. It never rejects. */
   async release(): Promise<void> {
     this.#checkExpiry()
     this.#end()
-    if (this.loss !== undefined) this.#lock.abandon(this.#id)
-    else if ((await this.#lock.release(this.#id, this.#version)) === 'lost') this.loss = this.#removedError()
+    if (this.loss !== undefined) this.#lock.abandon(this.id)
+    else if ((await this.#lock.release(this.id, this.#version)) === 'lost') this.loss = this.#removedError()
   }
 
   #end(): void {
@@ -112,7 +116,7 @@ export class Holder {
 
   async #renew(signal: AbortSignal): Promise<void> {
     const sentMs = this.#lock.locks.clock.now()
-    const result = await this.#lock.write(this.#id, this.#version, signal)
+    const result = await this.#lock.write(this.id, this.#version, signal)
     if (signal.aborted) return
     if (result.stored) {
       this.#version = result.version
@@ -120,7 +124,7 @@ export class Holder {
       return
     }
     const stored = result.version === undefined ? undefined : await this.#lock.read(signal)
-    if (stored?.id === this.#id) this.#version = stored.version
+    if (stored?.id === this.id) this.#version = stored.version
     else this.lose(this.#removedError())
   }
 }

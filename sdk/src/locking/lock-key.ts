@@ -196,6 +196,11 @@ export class LockKey {
     return this.engine.step(this.#get, this.#call(signal, isUrgent), lockDecoder)
   }
 
+  /** Works like `read` outside the key's queue, where its retries would delay the holder's renewals. */
+  async peek(): Promise<StoredLock | undefined> {
+    return this.engine.step(this.#get, { ...this.#call(undefined, false), skipsQueue: true }, lockDecoder)
+  }
+
   /**
    * Removes a holder's lock. A failure is emitted as `error`, and the removal then goes on in the background. 'lost'
    * means that the key had no lock of this holder.

@@ -19,8 +19,8 @@ export interface LockCaller {
 }
 
 export class LockQueue {
-  /** The caller of this queue that took the lock last, and its ID. It stays the first caller while its job runs. */
-  holder: { readonly id: string; readonly caller: LockCaller } | undefined
+  /** The ID with which a caller of this queue took the lock. It stays that of the first caller while its job runs. */
+  holderId = ''
   /** The read in flight that checks whether the lock was removed. Callers that are about to give up share it. */
   removalCheck: Promise<boolean> | undefined
   #finding: LockFinding | undefined

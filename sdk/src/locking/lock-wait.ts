@@ -64,17 +64,13 @@ export class LockWait {
     return this.#queue.first === this.#caller
   }
 
-  get #holderId(): string {
-    return this.#queue.holder?.id ?? ''
-  }
-
   get #leftMs(): number {
     return this.#endMs - this.#locks.clock.now()
   }
 
   /** Returns whether the call may try to take the lock. If its time runs out, the first caller's finding is its result. */
   async #waitInClient(): Promise<boolean> {
-    const holderId = this.#holderId
+    const { holderId } = this.#queue
     const isBehindJob = this.#locks.running.has(holderId)
     if (isBehindJob) {
       // A job that has only started this call, and does not await it, has left the stack by then.
@@ -93,29 +89,24 @@ export class LockWait {
       if (finding !== undefined || this.#isFirst) return true
       if (checkAtLeftMs !== undefined && leftMs <= checkAtLeftMs) {
         checkAtLeftMs = undefined
-        this.#wasRemoved(this.#holderId).catch(() => {})
+        this.#wasRemoved(this.#queue.holderId).catch(() => {})
       }
       if (this.#queue.second === this.#caller) checkAtLeftMs ??= leftMs - removalCheckMs
       await this.#untilWoken(leftMs - Math.max(0, checkAtLeftMs ?? 0))
     }
   }
 
-  /**
-   * Returns whether the lock of a running job is gone, as after a `delete`. The job notices that only at its next
-   * renewal, so it loses its place in the queue here.
-   */
+  /** Returns whether the lock of a running job is gone, as after a `delete`. The job then learns that by a renewal. */
   async #wasRemoved(holderId: string): Promise<boolean> {
     const queue = this.#queue
     if (!this.#locks.running.has(holderId)) return false
     queue.removalCheck ??= this.#lock
-      .read(undefined, false)
-      .then(
-        (stored) => {
-          if (stored?.id !== holderId && queue.holder?.id === holderId) queue.leave(queue.holder.caller)
-          return stored === undefined
-        },
-        () => false,
-      )
+      .peek()
+      .then((stored) => {
+        if (stored?.id !== holderId) this.#locks.running.get(holderId)?.renewNow()
+        return stored === undefined
+      })
+      .catch(() => false)
       .finally(() => {
         queue.removalCheck = undefined
       })
@@ -170,8 +161,7 @@ export class LockWait {
     const result = await this.#lock.acquire(this.#signal)
     this.#queue.note('taken')
     if (typeof result === 'string') return void this.#checkForDeadlock(result)
-    if (this.#isFirst || !this.#locks.running.has(this.#holderId))
-      this.#queue.holder = { id: result.id, caller: this.#caller }
+    if (this.#isFirst || !this.#locks.running.has(this.#queue.holderId)) this.#queue.holderId = result.id
     return result
   }
 

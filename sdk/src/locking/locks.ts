@@ -29,8 +29,8 @@ export function lockClockOf(runtime: Runtime): Clock {
 
 export class Locks {
   readonly clock: Clock
-  /** The holder IDs whose jobs are running. */
-  readonly running = new Set<string>()
+  /** The holders whose jobs are running, by their IDs. */
+  readonly running = new Map<string, { renewNow(): void }>()
   /** The holder IDs that no job uses, but that may still be stored because a command failed. */
   readonly abandoned = new Set<string>()
   /** One listener for each unfinished call. It is called when the client starts closing, and when it is destroyed. */

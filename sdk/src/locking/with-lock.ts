@@ -89,7 +89,7 @@ export async function withLock<T>(
     }
     holder = new Holder(lock, grant, abort, () => wait.leave())
     const [outcome] = await Promise.allSettled([
-      runAs(lock, grant.id, () => job({ signal: abort.signal, fence: grant.version })),
+      runAs(lock, holder, () => job({ signal: abort.signal, fence: grant.version })),
     ])
     // A job that was asked to stop may have returned with half of its work done.
     const wasAborted = abort.signal.aborted
@@ -110,13 +110,13 @@ export async function withLock<T>(
  * async stack trace that the holder is waiting for it, as in deadlocks.ts. A task of that file would also make every
  * `update` read its stack trace for as long as the job runs.
  */
-async function runAs<T>({ locks, engine }: LockKey, id: string, job: () => T | Promise<T>): Promise<T> {
-  const named = Object.defineProperty(async () => await engine.wholeCalls.within(job), 'name', { value: id })
-  locks.running.add(id)
+async function runAs<T>({ locks, engine }: LockKey, holder: Holder, job: () => T | Promise<T>): Promise<T> {
+  const named = Object.defineProperty(async () => await engine.wholeCalls.within(job), 'name', { value: holder.id })
+  locks.running.set(holder.id, holder)
   try {
     return await named()
   } finally {
-    locks.running.delete(id)
+    locks.running.delete(holder.id)
   }
 }
 

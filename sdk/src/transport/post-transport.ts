@@ -11,7 +11,7 @@
  * to the queue and leave in smaller requests.
  *
  * A node lets a command wait only if its request says so, because all replies leave together. The wait for a lock gets
- * such a request of its own, as long as half of the sockets stay free. Other waits become polls.
+ * such a request of its own, on at most half of the sockets. Other waits become polls.
  */
 
 import {
@@ -74,6 +74,7 @@ export class PostTransport implements Transport {
   #sweepAt = pendingMax
   /** Number of POST requests in flight in the current connection pool. */
   #active = 0
+  #waiters = 0
   #keys = this.#newKeys()
   /** The time when the current pool last received a response or, before its first response, when it was created. */
   #silentSinceMs: number
@@ -189,7 +190,7 @@ export class PostTransport implements Transport {
     const { limits, client, clientName = '' } = this.#options
     const writer = new FrameWriter()
     const pool = this.#pool
-    const waiter = 2 * (this.#active + 1) <= this.#options.connectionsMax ? this.#takeWaiter() : undefined
+    const waiter = 2 * (this.#waiters + 1) <= this.#options.connectionsMax ? this.#takeWaiter() : undefined
     // No command on its key waits for a waiter.
     const keys = waiter === undefined ? this.#keys : new KeysInFlight()
     const post = new Post({
@@ -202,6 +203,7 @@ export class PostTransport implements Transport {
       },
       onEnd: () => {
         if (pool === this.#pool) this.#active--
+        if (waiter) this.#waiters--
         this.#flushSoon()
       },
     })
@@ -231,6 +233,7 @@ export class PostTransport implements Transport {
     if (waiter === undefined) this.#queue = [...deferred, ...this.#queue.slice(taken)]
     if (pending.size === 0) return waiter !== undefined
     this.#active++
+    if (waiter) this.#waiters++
     const { url, credentials = new Credentials() } = this.#options
     post.send(
       { url, pool, credentials, bytesMax: problemBytesMax },

@@ -1,6 +1,8 @@
 /** Callers of real clients wait for one lock, 3 ms from the nodes. ../replication/locks has the faults. */
 import { test } from 'tap'
+import type { Endpoint } from '#sdk/fleet/fleet.js'
 import type { LockContext, RingholdOptions } from '#sdk/index.js'
+import { RingholdError } from '#sdk/protocol/index.js'
 import type { Application } from './application.ts'
 import { type SdkWorld, simulate } from './sdk-world.ts'
 
@@ -90,15 +92,32 @@ test('waiters for a lock', async (t) => {
 
     await scenario("waiters in a stuck job's client notice within a second that its lock was deleted", async (t) => {
       const [{ cache, engine }, operator] = await connectFour(world)
-      const stuck = cache.withLock('i', () => time.sleep(5_000)).catch(({ code }) => code)
-      const order: number[] = []
+      const order: unknown[] = []
+      const job = ({ signal }: LockContext) => {
+        signal.addEventListener('abort', () => order.push('aborted'))
+        return time.sleep(5_000)
+      }
+      const stuck = cache.withLock('i', job).catch(({ code }) => code)
       const waiters = Array.from({ length: 10 }, (_, at) => cache.withLock('i', () => order.push(at), { waitMs }))
       await time.sleep(2_100)
       t.ok(engine.stats().requests < 10, 'only one of them checks')
       await operator.cache.delete('i')
       await time.sleep(1_000)
-      t.strictSame(order, [...waiters.keys()])
+      t.strictSame(order, ['aborted', ...waiters.keys()])
       t.equal(await stuck, 'RINGHOLD_LOCK_LOST')
+    })
+
+    await scenario("a waiter's unanswered check does not delay the holder's renewals", async (t) => {
+      const { cache, engine } = await world.connect({ hedgeAfterMs: 0 })
+      const { connection } = engine.fleet.coordinatorOf('j') as Endpoint
+      const submit = connection.submit.bind(connection)
+      const error = new RingholdError('RINGHOLD_QUOTA_EXCEEDED', { retryAfterMs: 5_000 })
+      connection.submit = (attempt) =>
+        attempt.command.type === 'get'
+          ? time.after(1, () => attempt.fail({ type: 'reply', error, ring: undefined }))
+          : submit(attempt)
+      const jobs = [3_000, 0].map((ms) => cache.withLock('j', () => time.sleep(ms), { ttlMs: 1_200, waitMs }))
+      t.match(await Promise.all(jobs), [{ acquired: true }, { acquired: true }])
     })
 
     await scenario("a client's other calls do not starve its renewals", async (t) => {
