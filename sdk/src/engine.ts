@@ -436,7 +436,8 @@ export class Engine implements CallParts {
    * with its result or its error.
    */
   runAhead(command: Command, settings: CallSettings, read: (outcome: Outcome) => unknown): Promise<unknown> {
-    const own = { ...settings, signal: undefined, skipsQueue: true }
+    const timeoutMs = Math.max(settings.timeoutMs, this.settings.timeoutMs)
+    const own = { ...settings, timeoutMs, signal: undefined, skipsQueue: true }
     return new Promise((resolve) => new Call(this, command, read).begin(own, resolve, resolve, true))
   }
 
@@ -524,7 +525,7 @@ export class Engine implements CallParts {
     if (this.#status === 'ready') this.events.emit('status', { status: this.status, before: isAway ? 'ready' : 'away' })
     // The status can change in the middle of a call's recovery, which must finish before that call is ended.
     if (isAway) this.runtime.setImmediate(() => this.#endCallsInOutage())
-    else this.lateDeletes.resume()
+    else this.lateDeletes.resume(true)
   }
 
   #endCallsInOutage(): void {

@@ -23,7 +23,6 @@ import {
 } from './key-order.ts'
 import { type Combine, KeyQueue, type KnownRoute, type WaitResult } from './key-queue.ts'
 import { type FailedDelete, lateDeletesMax } from './late-deletes.ts'
-import { coveredMiss } from './late-invalidations.ts'
 
 export class KeyScheduler {
   readonly #parts: DeliveryParts
@@ -182,7 +181,7 @@ export class KeyScheduler {
     const queue = call.queue ?? this.#enter(call)
     const upTo = this.#parts.counters.requests
     queue.check ??= this.#parts
-      .runAhead({ type: 'get', cache, key }, call.settings, (outcome) => outcome !== coveredMiss)
+      .runAhead({ type: 'get', cache, key }, call.settings, this.#parts.lateDeletes.invalidations.checkOf(call.command))
       .then((result) => {
         queue.check = undefined
         if (result === true) queue.checkedUpTo = upTo

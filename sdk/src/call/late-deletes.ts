@@ -65,6 +65,7 @@ export class LateDeletes {
   readonly #backoff: Waiters
   #isRetrying = false
   #hasGivenUp = false
+  #hasNewTags = false
 
   constructor(options: LateDeletesOptions) {
     this.#options = options
@@ -89,6 +90,7 @@ export class LateDeletes {
   /** Queues the invalidation of some tags, or an adapter's step of it. */
   addTags(cache: string, tags: readonly string[], step?: AdapterStep): void {
     this.invalidations.add(cache, tags, step)
+    this.#hasNewTags ||= step === undefined
     if (this.#hasGivenUp) this.giveUp()
     else if (!this.#isRetrying) void this.#retry()
   }
@@ -136,9 +138,10 @@ export class LateDeletes {
     await Promise.all([this.invalidations.sendAll(), this.#sendDeletes([...this.#failed.keys()])])
   }
 
-  /** Starts the next retry at once, because the fleet is back. */
-  resume(): void {
-    this.#backoff.notify()
+  /** Starts the next retry at once, because the fleet is back, or because a call has come after new tags. */
+  resume(isBack: boolean): void {
+    if (isBack || this.#hasNewTags) this.#backoff.notify()
+    this.#hasNewTags = false
   }
 
   /** Drops all pending deletes and invalidations, and reports them as lost. */

@@ -10,7 +10,7 @@ import {
   type Command,
   conditionOf,
   type Miss,
-  type OperationSettings,
+  type Outcome,
   RingholdError,
   typedOf,
   unpackTags,
@@ -70,6 +70,8 @@ export class LateInvalidations {
   readonly #snapshots = new Map<Step, Set<string>>()
   readonly #sending = new Map<Step, Promise<boolean>>()
   #failures = 0
+  /** The keys that a check has found uncovered since the tags last changed. Operations on them need no further one. */
+  #uncovered = new Set<string>()
 
   constructor(options: LateInvalidationsOptions) {
     this.#options = options
@@ -91,14 +93,25 @@ export class LateInvalidations {
   neededBy(command: Command): 'invalidation' | 'check' | undefined {
     const waiting = this.tagsOf(command.cache)
     if (waiting === undefined) return undefined
-    const operation: OperationSettings | undefined = typedOf(command)?.operation
-    if (command.type === 'set' && hasAnyTag(operation?.tags ?? command.tags, waiting)) return 'invalidation'
-    const isBlind = !isWrite(command) || isOverwrite(command) || conditionOf(command)?.type === 'lease'
-    return isBlind && operation === undefined ? undefined : 'check'
+    const operation = typedOf(command)?.operation
+    if (command.type === 'set' && hasAnyTag(operation && 'tags' in operation ? operation.tags : command.tags, waiting))
+      return 'invalidation'
+    if (operation !== undefined) return this.#uncovered.has(keyIdOf(command)) ? undefined : 'check'
+    return !isWrite(command) || isOverwrite(command) || conditionOf(command)?.type === 'lease' ? undefined : 'check'
+  }
+
+  /** Returns the decoder for a check that starts now. Its result is whether the entry is uncovered. */
+  checkOf(command: Command): (outcome: Outcome) => boolean {
+    const uncovered = this.#uncovered
+    return (outcome) => {
+      if (outcome !== coveredMiss && uncovered.size < lateInvalidationsMax) uncovered.add(keyIdOf(command))
+      return outcome !== coveredMiss
+    }
   }
 
   add(cache: string, tags: readonly string[], step: Step = cache): void {
     const number = ++this.#failures
+    if (step === cache) this.#uncovered = new Set()
     for (const tag of tags) {
       const id = keyIdOf({ cache, key: tag })
       const waiting = this.#waiting.get(id) ?? { cache, tag, steps: new Map() }
@@ -172,7 +185,7 @@ export class LateInvalidations {
     const others = this.#byStep.get(step)
     others?.delete(waiting)
     if (others?.size === 0) this.#byStep.delete(step)
-    this.#snapshots.delete(step)
+    if (this.#snapshots.delete(step)) this.#uncovered.clear()
     steps.delete(step)
     if (steps.size > 0) return
     this.#waiting.delete(keyIdOf({ cache, key: tag }))

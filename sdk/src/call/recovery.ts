@@ -113,6 +113,7 @@ export class Recovery {
     const { fleet, lateDeletes, availability, scheduler } = this.#parts
     const error = availability.outageError
     if (error !== undefined && isOptional(call.settings)) return call.end(error)
+    lateDeletes.resume(false)
     // While the key's coordinator is unknown or failing, one call may go to the coordinator and the next to a replica, so
     // calls on the key must queue to stay in order.
     const isFailing = fleet.coordinatorOf(call.command.key)?.breaker.failures !== 0

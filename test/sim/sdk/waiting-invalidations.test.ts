@@ -104,6 +104,25 @@ test('while an invalidation waits', async (t) => {
       t.strictSame(await Promise.all([first, cache.getOrSet('a', () => 'after', options)]), ['before', 'after'])
     })
 
+    await scenario('the next call starts its retry', async (t, client, cache) => {
+      await failInvalidation(client)
+      client.failsInvalidations = false
+      for (const key of 'abcd') await cache.get(key)
+      t.equal(client.engine.stats().lateInvalidations, 0)
+    })
+
+    await scenario('a collection is checked once, until another tag waits', async (t, client, cache) => {
+      const hash = cache.hash('a')
+      await hash.set({ small: 'value', large: 'x'.repeat(50_000) }, { tags: ['next'] })
+      await failInvalidation(client)
+      const { bytes } = client
+      void hash.get('small', { timeoutMs: 1, failOpen: true })
+      for (let at = 0; at < 5; at++) t.equal(await hash.get('small'), 'value')
+      t.ok(client.bytes - bytes < 2 * 50_000)
+      await cache.invalidateTag('next', { failOpen: true })
+      t.equal(await hash.get('small', { failOpen: true }), undefined)
+    })
+
     await scenario('a hedged read misses a covered entry too', async (t, client, cache) => {
       const keys = [...'abcdefghijklmnop'].filter((key) => client.engine.fleet.ownerOf(key) === 'node-1').slice(0, 2)
       await cache.setMany(keys.map((key, at) => [key, at, at === 0 ? tagged : {}] as const))
