@@ -161,27 +161,19 @@ export class Engine implements CallParts {
     const hashOf = (key: string) => hash32(key, this.fleet.routes?.ring.seed ?? 0)
     this.near = new NearCaches(runtime, hashOf, decodeShared)
     const { seeds, addressMap, connectTimeoutMs, checkIntervalMs, inFlightMax, inFlightBytesMax, awakeUs } = settings
-    const availability = new Availability({
-      runtime,
-      probe: () => this.refresher.refresh(),
-      onAway: (is) => this.#onAway(is),
-    })
-    this.availability = availability
+    const probe = () => this.refresher.refresh()
+    this.availability = new Availability({ runtime, probe, onAway: (isAway) => this.#onAway(isAway) })
+    const shared = { runtime, seeds, availability: this.availability, deadlines: this.deadlines }
     this.fleet = new Fleet({
-      runtime,
-      seeds,
+      ...shared,
       addressMap,
       open: (url, options) => this.#open(url, options),
-      availability,
       onIdentity: (identity, before) => this.#onIdentity(identity, before),
       onNewPath: () => this.scheduler.pathChanged(),
     })
     this.refresher = new TopologyRefresher({
-      runtime,
+      ...shared,
       fleet: this.fleet,
-      deadlines: this.deadlines,
-      seeds,
-      availability,
       isSeedsOnly: settings.routing === 'forwarded',
       timeoutMs: connectTimeoutMs,
       checkIntervalMs,
@@ -195,13 +187,11 @@ export class Engine implements CallParts {
       onError: (error) => this.events.report(error),
     })
     this.routing = new RoutingChoice({
-      runtime,
+      ...shared,
       routing: settings.routing,
-      seeds,
       provisionalMs: Math.min(connectTimeoutMs, settings.timeoutMs) / 4,
       fleet: this.fleet,
       refresher: this.refresher,
-      deadlines: this.deadlines,
       warn: (code, message) => this.events.warn(code, message),
     })
     this.inFlight = new InFlightLimit(runtime, inFlightMax, inFlightBytesMax)

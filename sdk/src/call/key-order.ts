@@ -25,10 +25,7 @@ import {
   type Written,
 } from '../protocol/index.ts'
 
-/**
- * Calls in flight are spread over this many lists by ring token. Different keys can share a list, which only makes
- * searching it slower.
- */
+/** Calls in flight are spread over this many lists by ring token. Keys that share a list only slow its search. */
 const listCount = 4_096
 /**
  * A node makes a client's write wait for its earlier read, and that read for the write before it. Pipelined calls may
@@ -49,9 +46,7 @@ export interface OrderedCall {
   /** The position among the client's calls. A key batch has the number of its first member, and precedes that. */
   readonly number: number
   readonly command: Command
-  /**
-   * The index of the linked list of in-flight calls (chosen by ring token) that holds this call, or -1 if none does.
-   */
+  /** The index of the list of calls in flight that holds this call, or -1 if none does. */
   list: number
   previous: this | undefined
   next: this | undefined

@@ -72,9 +72,7 @@ export class KeyQueue<C extends QueuedCall> {
   readonly #combine: Combine<C>
   readonly #isReady: (call: C) => boolean
   readonly #onDrained: () => void
-  /**
-   * The call that most recently left the queue to be sent. If a node answers it, the waiting calls go to that node too.
-   */
+  /** The call that left the queue last. If a node answers it, the waiting calls go to that node too. */
   #leader: C | undefined
   /** Whether an attempt has failed since the key's usual node last answered the leader. */
   #needsLeader = false

@@ -12,10 +12,7 @@ import { type Runtime, Waiters } from '../time/timers.ts'
 import { keyIdOf } from './key-order.ts'
 import { type AdapterStep, LateInvalidations, type LateInvalidationsOptions } from './late-invalidations.ts'
 
-/**
- * Maximum number of failed deletes that the client keeps for retrying in the background. When the limit is reached, the
- * oldest one is dropped.
- */
+/** The most failed deletes that wait for a retry. Beyond that, the oldest one is dropped. */
 export const lateDeletesMax = 10_000
 const retryMs = 250
 /** Number of failed deletes that are retried concurrently, once a first retry has got through to a node. */

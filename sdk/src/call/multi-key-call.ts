@@ -22,10 +22,7 @@ export const multiKeyInFlightMax = 1_000
 /** Maximum total size of the values that one job has in flight, in bytes. */
 const multiKeyInFlightBytesMax = 4_194_304
 
-/**
- * The results of a job. `values` has one element per command, in the same order, which is undefined if the command
- * failed.
- */
+/** The results of a job. `values` has the order of the commands, with undefined for each that failed. */
 export interface MultiKeyResult<R> {
   readonly values: (R | undefined)[]
   readonly failures: Map<string, RingholdError>
@@ -41,8 +38,8 @@ export interface MultiKeyOptions<C extends Command, R> extends ManyOptions {
 }
 
 /**
- * Executes the commands of a multi-key call and collects the failures by key. Rejects only if the whole call is aborted or the
- * client is closed.
+ * Executes the commands of a multi-key call and collects the failures by key. Rejects only if the whole call is
+ * aborted or the client is closed.
  */
 export async function executeMany<C extends Command, R>(
   parts: CallParts,
@@ -92,10 +89,7 @@ class MultiKeyCall<C extends Command, R> implements WaitingJob {
   #hasWaited = false
   /** The calls in flight that were started after the job first had to wait. */
   readonly #delayedCalls = new Set<Call<C, R>>()
-  /**
-   * An already aborted signal, which exists once the job has timed out. The remaining commands are started with it,
-   * so they fail at once.
-   */
+  /** An aborted signal, once the job has timed out. The remaining commands start with it, and so fail at once. */
   #timedOut: AbortSignal | undefined
   #isBeginning = false
   #hasEnded = false

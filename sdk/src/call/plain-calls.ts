@@ -174,9 +174,7 @@ async function sendToNode(
   }
 }
 
-/**
- * Converts "no such route" errors to RINGHOLD_UNSUPPORTED, because older node versions do not have the listing routes.
- */
+/** Converts "no such route" errors to RINGHOLD_UNSUPPORTED, because older nodes lack the listing routes. */
 function translateError(error: RingholdError): RingholdError {
   const isUnknown = error.code === 'RINGHOLD_ROUTE_NOT_FOUND' || error.code === 'RINGHOLD_METHOD_NOT_ALLOWED'
   return isUnknown ? new RingholdError('RINGHOLD_UNSUPPORTED', { cause: error }) : error
