@@ -70,10 +70,11 @@ function stageOf(world: SdkWorld): Stage {
   }
 }
 
-function clientOf({ cache, engine }: Application): Client {
+/** In 0.6.0, the engine itself holds the state that a client's caches share. */
+function clientOf({ cache, engine, state }: Application): Client {
   Object.defineProperty(cache, 'ring', { get: () => engine.fleet.routes?.ring })
   return Object.assign(cache, {
-    cache: (name: string, options?: object) => Reflect.construct(cache.constructor, [engine, name, options]),
+    cache: (name: string, options?: object) => Reflect.construct(cache.constructor, [state ?? engine, name, options]),
     destroy: () => engine.destroy(),
     stats: () => engine.stats(),
     close: () => engine.close(5_000),
