@@ -10,4 +10,20 @@ export interface Intended {
   covers(row: Row, figure: string, means: { readonly release: number; readonly build: number }): boolean
 }
 
-export const intended: readonly Intended[] = []
+/** The figures that count neither failures nor loads. */
+const costs = /(trips|bytes|connections|requests|messages)$/
+
+export const intended: readonly Intended[] = [
+  {
+    name: 'strict calls try the fleet',
+    reason: 'In an outage, calls without failOpen, and all locks, try or wait instead of rejecting, so fewer fail.',
+    covers: ({ fault, failOpen, program }, figure) =>
+      fault.includes('gap') && (!failOpen || program === 'lock') && costs.test(figure),
+  },
+  {
+    name: 'reads beside a waiting invalidation',
+    reason: 'They are served instead of failing open, so their values are transferred.',
+    covers: ({ fault, failOpen, program }, figure) =>
+      program === 'web page' && failOpen && fault !== 'no fault' && figure === 'client-1: bytes',
+  },
+]
