@@ -4,7 +4,7 @@ import type { Schedule } from './plan.ts'
 
 export const schedule: Schedule = {
   costs: readCosts(),
-  quickCostMax: { cpuMs: 1_500, idleMs: 3_000 },
+  quickCostMax: { cpuMs: 1_200, idleMs: 3_000 },
   core: [
     // The simulators of membership, messages, replication and the SDK.
     'sim/faults',
