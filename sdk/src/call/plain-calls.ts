@@ -120,6 +120,9 @@ async function tryNodes(client: PlainCaller, request: AnyNodeRequest, signal: Ab
     if (failOpen && (gateway === undefined || round >= candidatesMax))
       throw failure ?? new RingholdError('RINGHOLD_NO_NODES')
     if (!failOpen) await new Promise<void>((resolve) => runtime.setTimeout(resolve, backoffMs))
+    // In an outage, all waiting calls share the probe, so that their number does not multiply the connections.
+    while (!failOpen && availability.isOutage && !isGivingUp() && !signal.aborted)
+      await inTime(client.refresher.refresh())
   }
   if (failure?.code === 'RINGHOLD_QUOTA_EXCEEDED' && (silentMs ?? 0) < timeoutMs / 2)
     throw silentMs === undefined ? failure : withUnknownOutcome(failure)

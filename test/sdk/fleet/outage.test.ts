@@ -169,9 +169,11 @@ test('a strict call on a whole cache waits for the end of an outage', async (t) 
   const early = cache.invalidateTag('a', patient)
   await wait()
   t.equal(engine.status, 'away')
+  state.tags = []
   const late = cache.count(patient)
   await wait()
-  state.status = 204
+  t.strictSame(state.tags, ['a scan'], 'a new call tries once, and then both wait for the probe')
+  Object.assign(state, { status: 204, error: undefined })
   t.strictSame(await time.until(Promise.all([early, late])), [undefined, 0])
 })
 
