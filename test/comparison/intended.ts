@@ -10,15 +10,18 @@ export interface Intended {
   covers(row: Row, figure: string, means: { readonly release: number; readonly build: number }): boolean
 }
 
-/** The figures that count neither failures nor loads. */
-const costs = /(trips|bytes|connections|requests|messages)$/
+/** The figures that grow when calls wait and succeed, and when they try a fleet that is away. */
+const work = /(trips|bytes|messages)$/
+const attempts = /(connections|requests)$/
 
 export const intended: readonly Intended[] = [
   {
     name: 'strict calls try the fleet',
     reason: 'In an outage, calls without failOpen, and all locks, try or wait instead of rejecting, so fewer fail.',
-    covers: ({ fault, failOpen, program }, figure) =>
-      fault.includes('gap') && (!failOpen || program === 'lock') && costs.test(figure),
+    covers: ({ fault, failOpen, program }, figure, { release, build }) =>
+      fault.includes('gap') &&
+      (!failOpen || program === 'lock') &&
+      (work.test(figure) || (attempts.test(figure) && build <= 3 * release)),
   },
   {
     name: 'reads beside a waiting invalidation',

@@ -25,7 +25,10 @@ const offered = named.length > 0 ? named : flags.release ? releaseRows() : gateR
 const rows = offered.filter((row) => wanted.every((value) => valuesOf(row).includes(value)))
 if (rows.length === 0) {
   const known = [...new Set(allRows.flatMap(valuesOf))].join(', ')
-  exitWith(2, `No row has the values "${wanted.join(', ')}". --release has more rows. The values are: ${known}.`)
+  exitWith(
+    2,
+    `No row of this run has "${wanted.join(', ')}". Add --release, or name a whole row with these values: ${known}.`,
+  )
 }
 
 const build = checkoutAt(flags.build ?? thisCheckout)
