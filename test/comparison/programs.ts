@@ -62,6 +62,13 @@ async function webPage(work: Workload, first: Client): Promise<void> {
   const html = work.keyOn('victim', 'html')
   await first.set(html, textOf(30_000), patient)
   work.every(300, () => work.call('large page', () => (servers[1] as Client).get(html)))
+  const flags = work.keyOn('victim', 'flags')
+  await first.hash(flags).set({ sale: 'on' }, patient)
+  work.every(300, () => work.call('flags', () => (servers[1] as Client).hash(flags).getAll()))
+  work.every(2_000, (index) => {
+    const get = (server: Client) => server.getOrSet(`void:${index}`, () => work.load('empty stampede', 100, undefined))
+    return Promise.all(servers.map((server) => work.call('empty stampede', () => done(get(server)), 100)))
+  })
   work.every(3_000, () => work.call('edit', () => first.set('settings:0', textOf(4_000))))
 }
 
@@ -209,8 +216,8 @@ async function lock(work: Workload, first: Client): Promise<void> {
     await work.call('expiring lock', () => worker.withLock(orphan, job(0), { waitMs: 5_000 }), 1_200)
   })
   work.every(300, (index) => work.call('free lock', () => first.withLock(`order:${index}`, job(0))))
-  work.every(1_000, (index) => {
-    const own = work.keyOn(index % 2 ? 'victim' : 'others', `report-${index}`)
+  work.every(300, (index) => {
+    const own = work.keyOn(index % 4 !== 3 ? 'victim' : 'others', `report-${index}`)
     return work.call('long job', () => first.withLock(own, job(4_000), { ttlMs: 3_000 }), 4_000)
   })
 }
