@@ -47,7 +47,7 @@ export const everyMethod: Readonly<Record<string, MethodCase>> = {
   getOrSet: method((c, k) => c.getOrSet(k, () => 7), 7),
   getOrSetMany: method((c, k) => c.getOrSetMany([k, `${k}2`], () => [7, 8]), [7, 8]),
   wrap: method((c, k) => c.wrap(() => 7, { key: () => k })(), 7),
-  withLock: method((c, k) => c.withLock(k, () => 7), { acquired: true, value: 7 }),
+  withLock: method((c, k, { timeoutMs }) => c.withLock(k, () => 7, { timeoutMs }), { acquired: true, value: 7 }),
   keys: method((c, prefix, o) => c.keys({ ...o, prefix }).next(), { done: true }),
   entries: method((c, prefix, o) => c.entries({ ...o, prefix }).next(), { done: true }),
   count: method((c, prefix, o) => c.count({ ...o, prefix }), 0),

@@ -91,23 +91,39 @@ async function checkOutage(t: Test, variants: readonly RingholdOptions[], begin:
     await client.publish('news', 1)
     return { client, failOpen }
   }
-  const clients = await Promise.all(variants.flatMap((options) => [connect(options, true), connect(options, false)]))
+  const clients = await Promise.all(
+    variants.flatMap((options) => [connect(options, true), connect({ ...options, cache: 'strict' }, false)]),
+  )
   await begin()
   for (const { client, failOpen } of clients) {
     await until(() => client.status === 'away', 'the client notices the outage')
     const attempts = () => Object.values(client.stats().nodes).reduce((sum, { requests }) => sum + requests, 0)
     const attemptsBefore = attempts()
-    for (const [name, { call, failedOpen }] of Object.entries(everyMethod)) {
-      const isOpen = failOpen ? ![...neverOpen, ...onlyOwnOption].includes(name) : alwaysOpen.includes(name)
+    const isStrict = (name: string) => (failOpen ? neverOpen.includes(name) : !alwaysOpen.includes(name))
+    for (const [name, { call, failedOpen }] of Object.entries(everyMethod).filter(([name]) => !isStrict(name))) {
+      const isOpen = !onlyOwnOption.includes(name)
       t.hasStrict([await endOf(() => call(client, name, {}))], [isOpen ? failedOpen : rejects], name)
       if (failOpen && onlyOwnOption.includes(name))
         t.hasStrict([await endOf(() => call(client, name, { failOpen }))], [failedOpen], `${name} with the option`)
     }
     for (const [call, result] of failOpen ? adapterCallsOf(t, client) : [])
       t.hasStrict([await endOf(call)], [result], String(call))
-    t.equal(attempts(), attemptsBefore, 'no call is a probe')
+    t.equal(attempts(), attemptsBefore, 'no optional call is a probe')
+    await Promise.all(
+      Object.keys(everyMethod)
+        .filter(isStrict)
+        .map((name) => checkStrict(t, client, name)),
+    )
   }
   return clients.filter(({ failOpen }) => failOpen).map(({ client }) => client)
+}
+
+/** Checks that a call which cannot do without the fleet rejects. One that is not on a key first uses up its timeout. */
+async function checkStrict(t: Test, client: Ringhold, name: string): Promise<void> {
+  const [timeoutMs, sinceMs] = [300, performance.now()]
+  await t.rejects(async () => everyMethod[name]?.call(client, name, { timeoutMs }), { retryable: true }, name)
+  if (['keys', 'entries', 'count', 'clear', 'invalidateTag', 'publish', 'subscribe'].includes(name))
+    t.ok(performance.now() - sinceMs >= timeoutMs, `${name} has waited`)
 }
 
 async function checkRecovery(t: Test, clients: readonly Ringhold[]): Promise<void> {
@@ -140,7 +156,7 @@ test('the list of methods is complete', async (t) => {
   )
 })
 
-test('behind a proxy that answers 502, every call ends at once', async (t) => {
+test('behind a proxy that answers 502, every optional call ends at once', async (t) => {
   const broken = createServer((_, response) => response.writeHead(502).end('<h1>Bad Gateway</h1>'))
   await once(broken.listen(0, '127.0.0.1'), 'listening')
   t.teardown(() => void broken.close())
@@ -157,7 +173,7 @@ const direct: RingholdOptions[] = [
   { nodes: fleet.urls, transport: 'post', cache: 'posted' },
 ]
 
-test('while all nodes are frozen, every call ends at once', async (t) => {
+test('while all nodes are frozen, every optional call ends at once', async (t) => {
   const clients = await checkOutage(t, direct, () => Promise.all(names.map((name) => fleet.freeze(name))))
   await using newcomer = await Ringhold.connect({ nodes: fleet.urls, failOpen: true })
   for (const [name, { call, failedOpen }] of Object.entries(everyMethod)) {
@@ -168,7 +184,7 @@ test('while all nodes are frozen, every call ends at once', async (t) => {
   await checkRecovery(t, clients)
 })
 
-test('after all nodes were killed, every call ends at once, and a loop of calls does not block the process', async (t) => {
+test('after all nodes were killed, every optional call ends at once, and a loop of calls does not block the process', async (t) => {
   const [client] = await checkOutage(t, direct, () => Promise.all(names.map((name) => fleet.kill(name))))
   for (const name of ['get', 'getMany', 'count', 'publish']) {
     let hasGoneOn = false
