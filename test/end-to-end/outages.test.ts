@@ -17,7 +17,7 @@ import { ringholdDriver } from '#sdk/adapters/unstorage.js'
 import { Ringhold, type RingholdOptions } from '#sdk/index.js'
 import { patienceMs, until } from '#support/until.js'
 import { startRelay } from '../integration/relays.ts'
-import { alwaysOpen, everyMethod, neverOpen, onlyOwnOption } from './every-method.ts'
+import { alwaysOpen, everyMethod, type MethodCase, neverOpen, onlyOwnOption } from './every-method.ts'
 
 const fleet = await createTestFleet({ nodes: 2 })
 root.teardown(() => fleet.close())
@@ -121,7 +121,11 @@ async function checkOutage(t: Test, variants: readonly RingholdOptions[], begin:
 /** Checks that a call which cannot do without the fleet rejects. One that is not on a key first uses up its timeout. */
 async function checkStrict(t: Test, client: Ringhold, name: string): Promise<void> {
   const [timeoutMs, sinceMs] = [300, performance.now()]
-  await t.rejects(async () => everyMethod[name]?.call(client, name, { timeoutMs }), { retryable: true }, name)
+  const { call, healthy } = everyMethod[name] as MethodCase
+  // A node's own address works while only the proxy is broken.
+  if (name === 'getEntry of one node' && client.stats().routing === 'forwarded')
+    t.equal(await call(client, name, {}), healthy, name)
+  else await t.rejects(call(client, name, { timeoutMs }), { name: /^Ringhold/, retryable: true }, name)
   if (['keys', 'entries', 'count', 'clear', 'invalidateTag', 'publish', 'subscribe'].includes(name))
     t.ok(performance.now() - sinceMs >= timeoutMs, `${name} has waited`)
 }
