@@ -22,6 +22,7 @@ const pure = [
   'services/cache-node/src/leases',
   'services/cache-node/src/membership',
   'services/cache-node/src/memory/sizes.ts',
+  'services/cache-node/src/node-core.ts',
   operations,
   ...[
     'broker',

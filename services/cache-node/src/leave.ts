@@ -1,5 +1,5 @@
 /**
- * Takes a node out of its fleet gracefully:
+ * Takes a node out of its fleet gracefully, by performing the steps of `NodeCore.leave` and draining the clients:
  *
  *      prepare ─► announce ─► hand over ─► drain the clients ─► hand over the rest ─► depart
  *
@@ -8,35 +8,22 @@
  * open, because a backup needs their `handover` event.
  */
 import { performance } from 'node:perf_hooks'
-import type { View } from '@ringhold/sdk/membership'
 import type { FastifyBaseLogger } from 'fastify'
 import type { NodeConfig } from './config/config.ts'
-import type { RingOfView } from './membership/ring-of-view.ts'
+import type { NodeCore } from './node-core.ts'
 import type { EventLog } from './observability/event-log.ts'
 import type { ScriptHost } from './operations/scripts/script-host.ts'
 import type { Gossiper } from './peers/gossiper.ts'
 import type { Replicator } from './peers/replicator.ts'
 import type { PubSub } from './pubsub/pubsub.ts'
-import {
-  causeOf,
-  entriesOf,
-  Handover,
-  type HandoverEnd,
-  type HandoverSource,
-} from './replication/rebalance/handover.ts'
+import { causeOf, entriesOf, type HandoverEnd } from './replication/rebalance/handover.ts'
 
 /** How long in-flight requests may take to finish during shutdown. */
 export const drainMsMax = 2_000
-/** How often a leaving node checks whether the other nodes have taken over its data. */
-const handoverPollMs = 50
-/** The share of the leave timeout for which a leaving node first waits until its peers have computed the next ring. */
-const preparationShare = 1 / 20
 
 /** The parts of a node that take part in its leave. */
 export interface LeavingNode {
   readonly config: NodeConfig
-  readonly view: View
-  readonly rings: RingOfView
   readonly gossiper: Gossiper | undefined
   readonly replicator: Replicator
   readonly pubsub: PubSub
@@ -45,7 +32,7 @@ export interface LeavingNode {
 }
 
 export interface LeaveOptions {
-  readonly engine: HandoverSource
+  readonly core: NodeCore
   readonly logger: FastifyBaseLogger
   /** Closes the ports for clients, and resolves when their requests have finished, or after `drainMsMax`. */
   readonly drainClients: () => Promise<unknown>
@@ -54,49 +41,52 @@ export interface LeaveOptions {
 /** Resolves when the node has announced that it has left. Its peer port is then still open. */
 export async function leave(node: LeavingNode, options: LeaveOptions): Promise<void> {
   const { config, pubsub } = node
-  const { name, leaveTimeoutMs } = config
   pubsub.announceLeave()
-  const moved = pubsub.whenMoved(Math.min(drainMsMax, leaveTimeoutMs))
-  node.rings.prepareWithout(node.view, name)
-  const preparingSince = performance.now()
-  // A joining node is not in the ring, and must not enter it while it waits here.
-  if (node.view.get(name)?.status !== 'joining')
-    await node.replicator.prepareLeave(Math.min(drainMsMax, preparationShare * leaveTimeoutMs))
-  const preparationMs = performance.now() - preparingSince
-  await node.gossiper?.leave()
-
-  // The preparation counts towards the timeout, but the announcement does not.
-  const startedAt = performance.now() - preparationMs
-  const ended = handOver(node, options, startedAt)
-  await within(ended, startedAt + leaveTimeoutMs - performance.now())
-  await moved
-  await Promise.all([options.drainClients(), node.scripts.sharing.handOver()])
-  await pubsub.handOver()
-  await ended
+  const moved = pubsub.whenMoved(Math.min(drainMsMax, config.leaveTimeoutMs))
+  let beginDrain = () => {}
+  const drained = new Promise<void>((resolve) => {
+    beginDrain = resolve
+  }).then(async () => {
+    await moved
+    await Promise.all([options.drainClients(), node.scripts.sharing.handOver()])
+    await pubsub.handOver()
+  })
+  await Promise.all([handOver(node, options, beginDrain), drained])
   await node.gossiper?.depart()
 }
 
-/** Waits until the handover has ended, and reports how. Meanwhile the node keeps answering and forwarding commands. */
-async function handOver(node: LeavingNode, options: LeaveOptions, startedAt: number): Promise<void> {
-  const handover = new Handover(node.config.name, node.config, startedAt)
-  const poll = () => handover.poll(node.view, options.engine, performance.now())
-  for (;;) {
-    let end = poll()
-    if (end === 'no-successor' && entriesOf(options.engine.status) > 0) {
-      await node.gossiper?.seekSuccessor()
-      end = poll()
+/** Performs the steps of the leave until the handover has ended, and reports how. */
+async function handOver(node: LeavingNode, options: LeaveOptions, beginDrain: () => void): Promise<void> {
+  let drainTimer: NodeJS.Timeout | undefined
+  for (const step of options.core.leave(node.config, () => performance.now())) {
+    switch (step.type) {
+      case 'prepare':
+        await node.replicator.prepareLeave(step.timeoutMs)
+        break
+      case 'announce':
+        await node.gossiper?.leave()
+        break
+      case 'hand-over':
+        drainTimer = setTimeout(beginDrain, step.drainAfterMs)
+        break
+      case 'seek-successor':
+        node.gossiper?.seekSuccessor()
+        break
+      case 'wait':
+        await new Promise((resolve) => setTimeout(resolve, step.ms))
+        break
+      default:
+        logEnd(step.end, step.ms, { ...options, config: node.config })
+        node.events.add({ type: 'handover', isComplete: step.end === 'complete' })
     }
-    if (end !== undefined) {
-      logEnd(end, Math.round(performance.now() - startedAt), { ...options, config: node.config })
-      return node.events.add({ type: 'handover', isComplete: end === 'complete' })
-    }
-    await new Promise((resolve) => setTimeout(resolve, handoverPollMs))
   }
+  clearTimeout(drainTimer)
+  beginDrain()
 }
 
 function logEnd(end: HandoverEnd, ms: number, options: LeaveOptions & Pick<LeavingNode, 'config'>): void {
-  const { engine, logger, config } = options
-  const { status } = engine
+  const { core, logger, config } = options
+  const { status } = core.engine
   const entries = entriesOf(status)
   const fields = { end, ms, tokens: status.tokens, strays: status.entries.strays, entries }
   if (end === 'complete' || (end === 'no-successor' && entries === 0)) logger.info(fields, 'handover ended')

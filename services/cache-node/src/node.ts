@@ -1,5 +1,5 @@
 /**
- * One cache node. This file wires the store, membership, replication and listeners together, and runs the lifecycle:
+ * One cache node. This file connects the protocol (node-core.ts) to the store, the listeners and the timers:
  *
  *      start   listen on all ports ─► find the fleet ─► fill ─► enter the ring ─► claim tokens ─► ready
  *      stop    leave the fleet (leave.ts) ─► close the peer port
@@ -12,7 +12,7 @@ import type { Server } from 'node:http'
 import { performance } from 'node:perf_hooks'
 import type { Member, View } from '@ringhold/sdk/membership'
 import { highestLimits, RingholdError, selfChecks } from '@ringhold/sdk/protocol'
-import { seedOfFleet } from '@ringhold/sdk/ring'
+import { type Ring, seedOfFleet } from '@ringhold/sdk/ring'
 import type { FastifyBaseLogger } from 'fastify'
 import { Authorizer } from './auth/authorizer.ts'
 import { AdvertisedNames, advertisedUrl, isLoopback } from './config/addresses.ts'
@@ -38,9 +38,9 @@ import {
   respListener,
 } from './listeners.ts'
 import { groupingOf } from './membership/grouping.ts'
-import { type DetectorCounts, Membership, type PeerMessage } from './membership/membership.ts'
+import type { DetectorCounts, PeerMessage } from './membership/membership.ts'
 import type { BrokenLink } from './membership/messages/message.ts'
-import { RingOfView } from './membership/ring-of-view.ts'
+import type { RingOfView } from './membership/ring-of-view.ts'
 import type { MembershipSettings } from './membership/settings.ts'
 import type { WriteOffs } from './membership/write-offs.ts'
 import { tickMs as accountsTickMs } from './memory/account.ts'
@@ -48,6 +48,7 @@ import { Accounts } from './memory/accounts.ts'
 import { type AccountSizes, accountSizesFor } from './memory/sizes.ts'
 import { connectionsMax } from './net/connection-limit.ts'
 import { OpenFiles } from './net/open-files.ts'
+import { coreTickMs, type EffectOnReplication, NodeCore, type NodeCoreOptions } from './node-core.ts'
 import { ClientList, clientTickMs } from './observability/client-list.ts'
 import { EventLog } from './observability/event-log.ts'
 import { CommandSamples } from './observability/hot-keys.ts'
@@ -67,7 +68,7 @@ import { PeerServer } from './peers/peer-server.ts'
 import { Replicator } from './peers/replicator.ts'
 import { PubSub } from './pubsub/pubsub.ts'
 import { type Counters, newCounters } from './replication/commands/local-execution.ts'
-import { ReplicationEngine } from './replication/engine.ts'
+import type { ReplicationEngine } from './replication/engine.ts'
 import { Executor } from './replication/executor.ts'
 import type { Readiness } from './replication/ownership/decide.ts'
 import { dedupWritesFor, defaultReplicationSettings } from './replication/settings.ts'
@@ -96,8 +97,6 @@ export interface NodeOptions {
 
 /** How often the node polls its counters for the event log and the hot-key sketch. */
 const observeEveryMs = 500
-
-const emptyView: View = new Map()
 
 export class CacheNode {
   readonly config: NodeConfig
@@ -133,6 +132,7 @@ export class CacheNode {
   readonly samples = new CommandSamples(Math.random, performance.now())
   readonly #options: NodeOptions
   readonly rings: RingOfView
+  readonly #core: NodeCore
   readonly #engine: ReplicationEngine
   readonly #clients: ClientListener
   readonly #peers: Listener
@@ -142,14 +142,13 @@ export class CacheNode {
   readonly #secretFile: WatchedFiles | undefined
   readonly #gossip: GossipCounters = { exchangesSent: 0, exchangesFailed: 0, bytesSent: 0, bytesReceived: 0 }
   readonly #gossipProtocol: GossipProtocol = gossipProtocol(this.#gossip)
-  #membership: Membership | undefined
   #gossiper: Gossiper | undefined
   readonly #timer = new SharedTimer()
   readonly #maintenance: Maintenance
   #names: AdvertisedNames | undefined
   #stopWatching: (() => void)[] = []
-  /** Becomes true when the node has taken ownership of its ring tokens for the first time, and then stays true. */
-  #hasClaimed = false
+  /** The last ring of which clients and logs were notified. */
+  #reportedRing: Ring
   #stopped: Promise<void> | undefined
 
   constructor(options: NodeOptions) {
@@ -178,7 +177,6 @@ export class CacheNode {
     this.accounts = new Accounts(this.sizes)
     this.#maintenance = new Maintenance(this.store, this.#timer, this.clock)
     const fleet = { seed: seedOfFleet(config.fleet), copies: config.copies }
-    this.rings = new RingOfView(fleet)
     this.#keyring = new Keyring({
       ...config,
       certificates: this.certificates,
@@ -211,7 +209,7 @@ export class CacheNode {
     })
     this.oversizedWrites = new OversizedWrites(logger)
     this.slowLog = new SlowLog({ thresholdMs: config.slowMs ?? slowMsDefault, wallMs: Date.now })
-    this.#engine = new ReplicationEngine({
+    const engine: NodeCoreOptions['engine'] = {
       slowLog: this.slowLog,
       self: config.name,
       fleet,
@@ -220,7 +218,6 @@ export class CacheNode {
       limits: highestLimits,
       counters: this.counters,
       random: Math.random,
-      readiness: (now) => this.readiness(now),
       memory: this.accounts.pool,
       largeCollections: this.largeCollections,
       operate: (program, entry, context) => {
@@ -238,7 +235,11 @@ export class CacheNode {
         hedgeAfterMs: config.hedgeAfterMs,
         leaveTimeoutMs: config.leaveTimeoutMs,
       },
-    })
+    }
+    this.#core = new NodeCore({ engine, clock: this.clock })
+    this.#engine = this.#core.engine
+    this.rings = this.#core.rings
+    this.#reportedRing = this.ring
     this.#secretFile = watchSecretFile(config.secretFile, this.#keyring)
     this.replicator = new Replicator({
       account: this.accounts.replication,
@@ -253,11 +254,7 @@ export class CacheNode {
       clock: this.clock,
       settings: defaultReplicationSettings,
       view: () => this.view,
-      onRingSuspect: (peerUrl) => this.#gossiper?.suspectRing(peerUrl),
-      onSilent: (member) => this.#gossiper?.probeSilent(member),
-      onFailed: (member) => this.#membership?.suspectLink(member),
-      onLeavingSoon: (member) => this.rings.prepareWithout(this.view, member),
-      onFilled: () => this.#gossiper?.enterRing(),
+      toMembership: (effect) => this.#gossiper?.run((now) => this.#core.toMembership(effect, now)),
       onInvalidated: (cache, isOfTag) => this.#observer.invalidated(cache, isOfTag),
     })
     this.executor = new Executor({
@@ -295,12 +292,12 @@ export class CacheNode {
   }
 
   get view(): View {
-    return this.#membership?.view ?? emptyView
+    return this.#core.view
   }
 
   /** The dead members that are not expected back. Undefined until the node is listening. */
   get writeOffs(): WriteOffs | undefined {
-    return this.#membership?.writeOffs
+    return this.#core.membership?.writeOffs
   }
 
   /** The files that the node reloads, by kind. */
@@ -311,12 +308,12 @@ export class CacheNode {
 
   /** The fleet IDs that this node answers to, the preferred one first. Empty until the node has found its fleet. */
   get fleetIds(): readonly string[] {
-    return this.#membership?.fleetIds ?? []
+    return this.#core.membership?.fleetIds ?? []
   }
 
   /** This node's own record in the member list. Undefined until the node is listening. */
   get self(): Member | undefined {
-    return this.#membership?.self
+    return this.#core.membership?.self
   }
 
   /** The advertised URL for clients; empty until the node listens. */
@@ -346,8 +343,8 @@ export class CacheNode {
   /** Gossip and failure detection statistics. */
   get gossip(): GossipCounters &
     Readonly<DetectorCounts> & { readonly stretch: number; readonly brokenLinks: BrokenLink[] } {
-    const counts = this.#membership?.detectorCounts ?? { suspicions: 0, deaths: 0, refutations: 0 }
-    const { healthMultiplier: stretch = 1, brokenLinks = [] } = this.#membership ?? {}
+    const counts = this.#core.membership?.detectorCounts ?? { suspicions: 0, deaths: 0, refutations: 0 }
+    const { healthMultiplier: stretch = 1, brokenLinks = [] } = this.#core.membership ?? {}
     return { ...this.#gossip, ...counts, stretch, brokenLinks }
   }
 
@@ -381,25 +378,22 @@ export class CacheNode {
 
   /** Whether the node has taken ownership of the ring tokens that it was assigned when it joined. */
   get hasClaimed(): boolean {
-    const { ring } = this
-    this.#hasClaimed ||=
-      ring.members.some(({ name }) => name === this.config.name) && this.replication.tokens.claiming === 0
-    return this.#hasClaimed
+    return this.#core.hasClaimed
   }
 
   /** Whether the node answers commands without delay. While it is being filled or unreached, it forwards them. */
   get isServing(): boolean {
-    return this.#engine.hasFollowed || this.hasClaimed || this.#membership?.isReadyUnreached === true
+    return this.#core.isServing
   }
 
   /** Whether the node has stopped waiting for its first copies, so that another node may restart. */
   get isReplicated(): boolean {
-    return (this.hasClaimed && this.#engine.hasFirstCopies) || this.#membership?.isReadyUnreached === true
+    return this.#core.isReplicated
   }
 
   /** Explains why the node stays out of a running fleet, if it does. */
   get obstacle(): string | undefined {
-    return this.#membership?.obstacle
+    return this.#core.membership?.obstacle
   }
 
   /** The HTTP server on the client port. */
@@ -430,7 +424,7 @@ export class CacheNode {
 
   /** Returns whether the node may execute commands at the given time, or else why not. */
   readiness(now: number): Readiness {
-    return this.#membership?.readiness(now + this.clock.suspectedPauseMs) ?? 'joining'
+    return this.#core.readiness(now)
   }
 
   /**
@@ -472,7 +466,7 @@ export class CacheNode {
     this.machine = await machineOf({ machine: config.machine, peerUrl: urls.peer })
     const zone = config.zone || defaultZoneOf(this.machine)
     const { name, weight, fleet, copies, joinTimeoutMs } = config
-    this.#membership = new Membership({
+    const membership = this.#core.createMembership({
       self: { name, urls, zone, weight, instance: this.#instance },
       fleet: { name: fleet, copies, grouping: groupingOf(groupingCachesOf(this.config.caches)) },
       seeds: config.seeds,
@@ -481,12 +475,12 @@ export class CacheNode {
       random: Math.random,
       settings: { outageMsMax: defaultReplicationSettings.tombstoneGraceMs / 2, ...membershipSettings },
     })
-    this.#membership.writeOffs.onAdded = (member) => {
+    membership.writeOffs.onAdded = (member) => {
       logger.info({ member }, 'wrote off a dead member')
       this.topologyFeed.changed()
     }
     this.#gossiper = new Gossiper({
-      membership: this.#membership,
+      membership,
       counters: this.#gossip,
       protocol: this.#gossipProtocol,
       pool: this.accounts.pool,
@@ -496,12 +490,8 @@ export class CacheNode {
       timer: this.#timer,
       clock: this.clock,
       events: {
-        onView: () => this.#viewChanged(),
+        toReplication: (effect) => this.#toReplication(effect),
         onFleetIds: () => this.topologyFeed.changed(),
-        onFleetFound: () => this.replicator.fill(() => this.rings.including(this.view, name)),
-        onWake: () => this.replicator.woke(),
-        onUnresponsive: (member, since) => this.replicator.unresponsive(member, since),
-        onDropEntries: (why) => this.#dropEntries(why),
         onFatal,
       },
     })
@@ -509,6 +499,7 @@ export class CacheNode {
     this.#stopWatching.push(this.#timer.every(accountsTickMs, () => this.#tickAccounts()))
     this.#stopWatching.push(this.#names.watch(this.#timer))
     this.#stopWatching.push(this.#timer.every(observeEveryMs, () => this.#observe()))
+    this.#stopWatching.push(this.#timer.every(coreTickMs, () => this.#core.tick()))
     this.#stopWatching.push(this.#timer.every(clientTickMs, () => this.clients.tick()))
     this.#stopWatching.push(tickSlowLog(this.slowLog, this.#timer, this.clock))
     this.#stopWatching.push(this.#timer.every(sharingTickMs, () => this.scripts.sharing.tick()))
@@ -540,7 +531,7 @@ export class CacheNode {
       this.topologyFeed.close()
       return Promise.all([drain(this.#clients), this.#resp?.close(drainMsMax)])
     }
-    await leave(this, { engine: this.#engine, logger: this.#options.logger, drainClients })
+    await leave(this, { core: this.#core, logger: this.#options.logger, drainClients })
     await this.#close(drainMsMax)
     this.#options.logger.info('stopped')
   }
@@ -558,16 +549,23 @@ export class CacheNode {
     await Promise.all([...listeners.map((listener) => closeWithin(listener, drainMs)), this.#resp?.close(drainMs)])
   }
 
+  #toReplication(effect: EffectOnReplication): void {
+    if (effect.type === 'view') return void this.#viewChanged()
+    this.replicator.run((moment) => this.#core.toReplication(effect, moment))
+    if (effect.type === 'drop-entries') this.#options.logger.warn({ why: effect.why }, 'dropped all local entries')
+  }
+
   #viewChanged(): void {
     const { view } = this
     this.#observer.viewChanged(view)
     this.scripts.sharing.viewChanged(view)
     this.pubsub.viewChanged(view)
-    const hasRingChanged = this.rings.update(view)
+    this.replicator.viewChanged(view)
+    this.replicator.run((moment) => this.#core.toReplication({ type: 'view' }, moment))
     const { ring } = this
-    this.replicator.viewChanged({ view, ring, incarnation: this.self?.incarnation ?? 0 })
     this.#maintenance.isAnyLeaving = [...view.values()].some(({ status }) => status === 'leaving')
-    if (hasRingChanged) {
+    if (ring !== this.#reportedRing) {
+      this.#reportedRing = ring
       this.#maintenance.ringChanged()
       this.#clients.streams.notifyRingChange(ring.checksum)
       const members = ring.members.map((member) => member.name)
@@ -593,16 +591,7 @@ export class CacheNode {
     const now = performance.now()
     this.#observer.poll({ pulledEntries, isPulling: isSyncing, evictions }, now)
     this.samples.hotKeys.tick(now)
-    this.writeOffs?.addReplaced(() => {
-      const hasEnoughNodes = this.ring.members.length >= this.config.copies
-      return hasEnoughNodes && this.isReplicated && !isSyncing && this.replication.underReplicatedTokens === 0
-    })
     this.counters.cacheReads.tick(this.clock.now() - this.startedAt)
-  }
-
-  #dropEntries(why: string): void {
-    this.replicator.dropEverything()
-    this.#options.logger.warn({ why }, 'dropped all local entries')
   }
 }
 

@@ -38,10 +38,7 @@ function replicatorOf(t: Test) {
     clock: performance,
     settings: { tickIntervalMs: 20, idleTickIntervalMs: 100 },
     view: () => new Map(),
-    onSilent: () => {},
-    onFilled: () => {},
-    onLeavingSoon: () => {},
-    onRingSuspect: () => {},
+    toMembership: () => {},
     onInvalidated: () => {},
   })
   t.teardown(() => replicator.close())

@@ -1,6 +1,6 @@
 /**
- * One simulated node process. It wires the production state machines together as services/cache-node/src/node.ts does,
- * but runs them on the simulated network and clocks.
+ * One simulated node process. It drives the production `NodeCore`, as services/cache-node/src/node.ts does, but on the
+ * simulated network and clocks.
  *
  *       gossip, commands, peer requests, timers ─► membership, replication ─► effects ─► network
  *                                                           │ store and clock events ─► oracle
@@ -9,21 +9,25 @@
 import { isGone, type Member } from '@ringhold/sdk/membership'
 import { assert, type ByteCommand, defaultLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { type Ring, seedOfFleet } from '@ringhold/sdk/ring'
-import type { MembershipEffect, PeerMessage } from '#node/membership/membership.js'
-import { Membership } from '#node/membership/membership.js'
-import { RingOfView } from '#node/membership/ring-of-view.js'
-import { defaultSettings } from '#node/membership/settings.js'
+import type { Membership, MembershipEffect, PeerMessage } from '#node/membership/membership.js'
+import { announceMsMax, defaultSettings } from '#node/membership/settings.js'
+import {
+  coreTickMs,
+  type EffectOnMembership,
+  type EffectOnReplication,
+  type LeaveStep,
+  NodeCore,
+  type NodeCoreOptions,
+} from '#node/node-core.js'
 import { operate } from '#node/operations/operate.js'
 import { type CommandResult, HIT_IN_SINK } from '#node/replication/commands/command-result.js'
 import { newCounters } from '#node/replication/commands/local-execution.js'
 import type { ReplicationEffect } from '#node/replication/context.js'
 import { dataParts, type PartsFactory } from '#node/replication/data-parts.js'
-import { ReplicationEngine } from '#node/replication/engine.js'
-import type { ReplicationEngineOptions } from '#node/replication/engine-parts.js'
+import type { ReplicationEngine } from '#node/replication/engine.js'
 import type { InvalidationRequest } from '#node/replication/invalidation/invalidations.js'
 import { NodeCommand } from '#node/replication/node-command.js'
 import type { Origin } from '#node/replication/ownership/decide.js'
-import { Handover } from '#node/replication/rebalance/handover.js'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
 import type { PeerEnvelope, PeerReply, PeerRequest, ReplicatedRecord } from '#node/replication/wire/messages.js'
 import type { ScanPage, ScanRequest } from '#node/scans/scan.js'
@@ -78,6 +82,7 @@ export class SimNode implements Server {
   readonly name: string
   readonly url: string
   readonly instance: string
+  readonly core: NodeCore
   readonly membership: Membership
   readonly store: WatchedStore
   readonly engine: ReplicationEngine
@@ -92,7 +97,6 @@ export class SimNode implements Server {
   readonly #world: World
   readonly #clock: LocalClock
   readonly #nodeId: number
-  readonly #rings: RingOfView
   readonly #formerRings: { readonly ring: Ring; readonly until: number }[] = []
   readonly #waiting: (() => void)[] = []
   readonly #gossipAnswers = new Map<number, (message: PeerMessage) => void>()
@@ -101,6 +105,7 @@ export class SimNode implements Server {
   readonly #memory = new PoisoningMemory()
   /** The number of clients' commands that the engine has yet to complete. */
   #openCommands = 0
+  #onExchangeEnded: ((id: number) => void) | undefined
   #isPerforming = false
   #isZombie = false
   #frozenAt = 0
@@ -124,16 +129,6 @@ export class SimNode implements Server {
     const { memory: memoryShare, weight } = sizeOf(plan, name, run)
     const random = streamOf(plan.seed, `${name}/${run}`)
     this.instance = `${name}-${run}`
-    this.#rings = new RingOfView({ seed: seedOfFleet(fleetName), copies: plan.copies }, ringOf)
-    const fleet = { name: fleetName, copies: plan.copies }
-    this.membership = new Membership({
-      self: { name, urls: { client: clientUrlOf(name), peer: this.url }, zone: '', weight, instance: this.instance },
-      fleet,
-      seeds: world.seeds.filter((url) => url !== this.url),
-      joinTimeoutMs: 60_000,
-      settings: membershipSettings(plan),
-      random,
-    })
     const { oracle } = world
     const versions = new MonotonicityCheckingClock(name, oracle)
     this.versions = versions
@@ -169,7 +164,7 @@ export class SimNode implements Server {
       }
       return data
     }
-    const options: ReplicationEngineOptions = {
+    const engine: NodeCoreOptions['engine'] = {
       operate: (program, entry, context) => {
         const result = operate(program, entry, context)
         world.collecting.operated(program, result)
@@ -183,10 +178,19 @@ export class SimNode implements Server {
       counters: newCounters(),
       settings: replicationSettings(plan),
       random,
-      readiness: (now) => this.membership.readiness(now),
       memory: this.#memory,
     }
-    this.engine = new ReplicationEngine(options, parts)
+    const onRingChanged = (before: Ring) => this.#ringChanged(before)
+    this.core = new NodeCore({ engine, clock: { suspectedPauseMs: 0 }, parts, ringOf, onRingChanged })
+    this.engine = this.core.engine
+    this.membership = this.core.createMembership({
+      self: { name, urls: { client: clientUrlOf(name), peer: this.url }, zone: '', weight, instance: this.instance },
+      fleet: { name: fleetName, copies: plan.copies },
+      seeds: world.seeds.filter((url) => url !== this.url),
+      joinTimeoutMs: 60_000,
+      settings: membershipSettings(plan),
+      random,
+    })
   }
 
   get localNow(): number {
@@ -198,7 +202,7 @@ export class SimNode implements Server {
   }
 
   get ring(): Ring {
-    return this.#rings.ring
+    return this.core.rings.ring
   }
 
   /**
@@ -269,6 +273,7 @@ export class SimNode implements Server {
       this.#gossip(effects)
     })
     this.#tickLater()
+    this.#every(coreTickMs, () => this.core.tick())
     this.#every(sweepMs, () => {
       this.store.sweep(this.localNow, 2_000)
       while (this.store.cleanUp());
@@ -309,16 +314,53 @@ export class SimNode implements Server {
   leave(): void {
     if (this.isLeaving || this.condition !== 'up') return
     this.isLeaving = true
-    const handover = new Handover(this.name, { leaveTimeoutMs, extendsLeave: true }, this.#world.now)
-    this.#input(() => this.#gossip(this.membership.leave(this.localNow)))
-    const depart = () => {
-      const end = handover.poll(this.membership.view, this.engine, this.#world.now)
-      if (end === undefined) return this.#later(busyTickMs, depart)
-      this.#gossip(this.membership.departed(this.localNow))
-      this.#world.departed(this)
-      this.#later(50, () => this.end('down'))
+    const steps = this.core.leave({ leaveTimeoutMs, extendsLeave: true }, () => this.localNow)
+    const next = (): void => this.#performLeaveStep(steps.next().value as LeaveStep, next)
+    this.#input(next)
+  }
+
+  #performLeaveStep(step: LeaveStep, next: () => void): void {
+    switch (step.type) {
+      case 'prepare':
+        return void this.#perform(this.engine.prepareLeave(this.#moment, this.#atLatest(step.timeoutMs, next)))
+      case 'announce':
+        return void this.#announce(this.membership.leave(this.localNow), next)
+      case 'hand-over':
+        return void next()
+      case 'seek-successor':
+        this.#world.count('search for a successor')
+        this.#gossip(this.membership.seekSuccessor(this.localNow))
+        return void next()
+      case 'wait':
+        return void this.#later(step.ms, next)
+      default:
+        this.#world.count(`handover ${step.end}`)
+        this.#gossip(this.membership.departed(this.localNow))
+        this.#world.departed(this)
+        this.#later(50, () => this.end('down'))
     }
-    this.#later(200, depart)
+  }
+
+  /** Performs the effects of an announcement, and calls `done` when its exchanges have ended or taken too long. */
+  #announce(effects: readonly MembershipEffect[], done: () => void): void {
+    const ids = new Set(effects.flatMap((effect) => (effect.type === 'exchange' ? effect.id : [])))
+    const finish = this.#atLatest(ids.size === 0 ? 0 : announceMsMax, done)
+    this.#onExchangeEnded = (id) => {
+      if (ids.delete(id) && ids.size === 0) finish()
+    }
+    this.#gossip(effects)
+  }
+
+  /** Calls `run` once, as an input of its own: after `localMs`, or earlier if the returned function is called. */
+  #atLatest(localMs: number, run: () => void): () => void {
+    let hasRun = false
+    const once = () => {
+      if (hasRun) return
+      hasRun = true
+      run()
+    }
+    this.#later(localMs, once)
+    return () => this.#later(0, once)
   }
 
   // Inputs from clients and peers.
@@ -496,20 +538,30 @@ export class SimNode implements Server {
   // Execution of the effects that the state machines return.
 
   #gossip(effects: readonly MembershipEffect[]): void {
-    for (const effect of effects) {
-      if (effect.type === 'exchange') this.#exchange(effect)
-      else if (effect.type === 'look-up') {
-        const { host } = effect
-        this.#gossip(this.membership.lookedUp(host, [host], this.localNow))
-      } else if (effect.type === 'reply') {
+    for (const effect of effects) this.#gossipOne(effect)
+  }
+
+  #gossipOne(effect: MembershipEffect): void {
+    switch (effect.type) {
+      case 'exchange':
+        return void this.#exchange(effect)
+      case 'look-up':
+        return void this.#gossip(this.membership.lookedUp(effect.host, [effect.host], this.localNow))
+      case 'reply':
         this.#gossipAnswers.get(effect.requestId)?.(effect.message)
-        this.#gossipAnswers.delete(effect.requestId)
-      } else if (effect.type === 'view') this.#viewChanged()
-      else if (effect.type === 'found-fleet') this.#fill()
-      else if (effect.type === 'woke') this.#perform(this.engine.woke(this.#moment))
-      else if (effect.type === 'unresponsive') this.#unresponsive(effect.member, effect.since)
-      else if (effect.type === 'drop-entries') this.#dropEverything()
-      else if (effect.type === 'stop') this.end('down')
+        return void this.#gossipAnswers.delete(effect.requestId)
+      case 'stop':
+        return void this.end('down')
+      // These machines are never suspended, and the other effects only notify operators and clients.
+      case 'missed':
+      case 'fleet-ids':
+      case 'joined':
+      case 'ready-unreached':
+      case 'declared-dead':
+      case 'log':
+        return
+      default:
+        this.#toReplication(effect)
     }
   }
 
@@ -522,6 +574,7 @@ export class SimNode implements Server {
       isOpen = false
       if (sent.type === 'reply' && sentAt >= this.#wokeAt) this.#isZombie = false
       this.#input(() => this.#gossip(this.membership.completeExchange(id, sent, this.localNow)))
+      this.#onExchangeEnded?.(id)
     }
     world.schedule.after(4 * deadlineMs, () => settle({ type: 'failed' }))
     const target = world.at(to)
@@ -534,32 +587,23 @@ export class SimNode implements Server {
     })
   }
 
-  #viewChanged(): void {
-    const before = this.ring
-    if (this.#rings.update(this.membership.view)) {
-      this.#formerRings.push({ ring: before, until: this.localNow })
-      this.ringChangedAt = this.#world.now
-      this.#world.joins.ringChanged(this)
-    }
-    const { view, self } = this.membership
-    this.#perform(this.engine.viewChanged({ view, ring: this.ring, incarnation: self.incarnation }, this.#moment))
-    this.#world.viewChanged(this)
+  #ringChanged(before: Ring): void {
+    this.#formerRings.push({ ring: before, until: this.localNow })
+    this.ringChangedAt = this.#world.now
+    this.#world.joins.ringChanged(this)
   }
 
-  #fill(): void {
-    this.#perform(this.engine.fill(() => this.#rings.including(this.membership.view, this.name), this.#moment))
-  }
-
-  #unresponsive(member: string, since: number): void {
-    this.#world.count('unresponsive')
-    this.#perform(this.engine.unresponsive(member, since, this.#moment))
-  }
-
-  #dropEverything(): void {
-    this.isDroppingAll = true
-    this.#world.deleting.rejoinedEmpty()
-    this.#perform(this.engine.dropEverything(this.#moment))
+  #toReplication(effect: EffectOnReplication): void {
+    if (effect.type === 'unresponsive') this.#world.count('unresponsive')
+    this.isDroppingAll = effect.type === 'drop-entries'
+    if (this.isDroppingAll) this.#world.deleting.rejoinedEmpty()
+    this.#perform(this.core.toReplication(effect, this.#moment))
     this.isDroppingAll = false
+    if (effect.type === 'view') this.#world.viewChanged(this)
+  }
+
+  #toMembership(effect: EffectOnMembership): void {
+    this.#gossip(this.core.toMembership(effect, () => this.localNow))
   }
 
   #perform(effects: readonly ReplicationEffect[]): void {
@@ -569,15 +613,10 @@ export class SimNode implements Server {
     for (let effect = this.#effects.shift(); effect; effect = this.#effects.shift()) {
       if (effect.type === 'request') this.#ask(effect)
       else if (effect.type === 'reply') this.#answer(effect)
-      else if (effect.type === 'probe') this.#gossip(this.membership.probeSilent(effect.member, this.localNow))
-      else if (effect.type === 'filled') this.#gossip(this.membership.enterRing(this.localNow))
       else if (effect.type === 'log') this.#world.joins.logged(effect)
       else if (effect.type === 'rest') this.#rest(effect)
       else if (effect.type === 'drain') this.#later(0.01, () => this.#perform(this.engine.drained(true, this.#moment)))
-      else if (effect.type === 'suspect-ring') {
-        const url = this.member(effect.member)?.urls.peer
-        if (url !== undefined) this.#gossip(this.membership.suspectRing(url, this.localNow))
-      }
+      else if (effect.type !== 'free' && effect.type !== 'invalidated') this.#toMembership(effect)
     }
     this.#isPerforming = false
     if (this.#isIdle && !this.engine.isIdle) this.#tickLater()
@@ -602,7 +641,10 @@ export class SimNode implements Server {
       serve: (reply) => target?.request(envelope, sent, reply),
       settled: (settled) =>
         this.#input(() => {
-          if (settled.type !== 'reply') return this.#perform(this.engine.requestCompleted(id, settled, this.#moment))
+          if (settled.type !== 'reply') {
+            this.#toMembership({ type: 'request-failed', member: to })
+            return this.#perform(this.engine.requestCompleted(id, settled, this.#moment))
+          }
           const { envelope, reply } = settled.reply
           withBorrowedBuffers(reply, (read) =>
             this.#perform(this.engine.requestCompleted(id, { type: 'reply', envelope, reply: read }, this.#moment)),

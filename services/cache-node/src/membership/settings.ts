@@ -200,3 +200,6 @@ export function spreadMs(settings: MembershipSettings, members: number): number 
 export function pushPullIntervalMs(settings: MembershipSettings, members: number): number {
   return settings.syncIntervalMs * (1 + Math.max(0, Math.ceil(Math.log2(members / 32))))
 }
+
+/** How long a node waits for its peers to acknowledge a leave announcement. */
+export const announceMsMax = 500

@@ -11,8 +11,10 @@ import type { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import type { ExchangeResult, MembershipEffect } from '../membership/effect.ts'
 import type { Membership, PeerMessage } from '../membership/membership.ts'
+import { announceMsMax } from '../membership/settings.ts'
 import type { BufferPool } from '../memory/buffer-pool.ts'
 import { addressesOf } from '../net/reachability.ts'
+import type { EffectOnReplication } from '../node-core.ts'
 import type { NodeClock } from '../runtime/node-clock.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
 import { GossipLinks } from './gossip-links.ts'
@@ -28,18 +30,10 @@ export interface GossipCounters extends Traffic {
 
 /** Callbacks through which the rest of the node reacts to membership events. */
 export interface GossipEvents {
-  /** Called when the member list has changed. */
-  readonly onView: () => void
+  /** Called with each effect that `NodeCore` passes on to replication. */
+  readonly toReplication: (effect: EffectOnReplication) => void
   /** Called when this node has received fleet IDs that it did not know. */
   readonly onFleetIds: () => void
-  /** Called when this node has found a running fleet. It stays off the ring until `enterRing()` is called. */
-  readonly onFleetFound: () => void
-  /** Called when the process resumes from a pause. Other nodes may have taken over its ring tokens. */
-  readonly onWake: () => void
-  /** Called when a member has not replied to any of the probes that were sent at the time `since`. */
-  readonly onUnresponsive: (member: string, since: number) => void
-  /** Called when the node's entries may be outdated. They must be dropped before anything else is sent. */
-  readonly onDropEntries: (why: string) => void
   /** Called when a node that has already joined must leave the fleet, for example after losing a name conflict. */
   readonly onFatal: (error: RingholdError) => void
 }
@@ -61,16 +55,12 @@ export interface GossiperOptions {
 type Exchange = Extract<MembershipEffect, { type: 'exchange' }>
 
 const tickMs = 100
-/** How often a leaving node checks whether its search for a successor has ended. */
-const searchPollMs = 10
 const linkTickMs = 1_000
 /**
  * The timeout for connecting to a peer. It equals the longest time that `Membership` lets a request take, four probe
  * timeouts.
  */
 const connectTimeoutMs = 4_000
-/** How long the node waits for its peers to acknowledge a leave announcement. */
-const announceMsMax = 500
 
 export class Gossiper {
   readonly #options: GossiperOptions
@@ -108,23 +98,14 @@ export class Gossiper {
     return joined
   }
 
-  enterRing(): void {
-    this.#perform(this.#options.membership.enterRing(this.#now()))
+  /** Runs an input of the membership protocol with this node's clock, and performs its effects. */
+  run(input: (now: () => number) => MembershipEffect[]): void {
+    this.#perform(input(() => this.#now()))
   }
 
   /** Handles a peer's request. Exactly one response is sent, either immediately or later. */
   receive(requestId: number, message: PeerMessage): void {
     this.#perform(this.#options.membership.receive(requestId, message, this.#now()))
-  }
-
-  /** Checks whether a member that has left requests unanswered responds to probes. */
-  probeSilent(member: string): void {
-    this.#perform(this.#options.membership.probeSilent(member, this.#now()))
-  }
-
-  /** Starts an exchange of full member lists with a peer whose ring differs from this node's. */
-  suspectRing(peerUrl: string): void {
-    this.#perform(this.#options.membership.suspectRing(peerUrl, this.#now()))
   }
 
   /**
@@ -134,12 +115,9 @@ export class Gossiper {
     return this.#announce(this.#options.membership.leave(this.#now()))
   }
 
-  /** Contacts the seeds and the members that have left. Resolves when all have answered or failed, or after 1.5 s. */
-  async seekSuccessor(): Promise<void> {
-    const { membership } = this.#options
-    this.#perform(membership.seekSuccessor(this.#now()))
-    while (membership.isSeekingSuccessor && !this.#isClosed)
-      await new Promise((resolve) => setTimeout(resolve, searchPollMs))
+  /** Contacts the seeds and the members that have left. */
+  seekSuccessor(): void {
+    this.#perform(this.#options.membership.seekSuccessor(this.#now()))
   }
 
   /** Announces that the node has left. Resolves when the announcements to its peers have completed, or after 500 ms. */
@@ -161,22 +139,33 @@ export class Gossiper {
   }
 
   #perform(effects: readonly MembershipEffect[]): void {
+    for (const effect of effects) this.#performOne(effect)
+  }
+
+  #performOne(effect: MembershipEffect): void {
     const { events, logger, answer, clock } = this.#options
-    for (const effect of effects) {
-      if (effect.type === 'exchange') this.#exchange(effect)
-      else if (effect.type === 'look-up') void this.#lookUp(effect.host)
-      else if (effect.type === 'reply') answer(effect.requestId, effect.message)
-      else if (effect.type === 'view') events.onView()
-      else if (effect.type === 'fleet-ids') events.onFleetIds()
-      else if (effect.type === 'found-fleet') events.onFleetFound()
-      else if (effect.type === 'woke') events.onWake()
-      else if (effect.type === 'unresponsive') events.onUnresponsive(effect.member, effect.since)
-      else if (effect.type === 'missed') clock.skip(effect.ms)
-      else if (effect.type === 'declared-dead') logger.warn({ apartMs: effect.outageMs }, effect.why)
-      else if (effect.type === 'drop-entries') events.onDropEntries(effect.why)
-      else if (effect.type === 'joined' || effect.type === 'ready-unreached') this.#resolveJoin()
-      else if (effect.type === 'stop') this.#stop(effect.error)
-      else if (effect.type === 'log') logger[effect.level](effect.fields, effect.text)
+    switch (effect.type) {
+      case 'exchange':
+        return void this.#exchange(effect)
+      case 'look-up':
+        return void this.#lookUp(effect.host)
+      case 'reply':
+        return void answer(effect.requestId, effect.message)
+      case 'fleet-ids':
+        return void events.onFleetIds()
+      case 'missed':
+        return void clock.skip(effect.ms)
+      case 'declared-dead':
+        return void logger.warn({ apartMs: effect.outageMs }, effect.why)
+      case 'joined':
+      case 'ready-unreached':
+        return void this.#resolveJoin()
+      case 'stop':
+        return void this.#stop(effect.error)
+      case 'log':
+        return void logger[effect.level](effect.fields, effect.text)
+      default:
+        events.toReplication(effect)
     }
   }
 

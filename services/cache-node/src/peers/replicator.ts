@@ -10,14 +10,13 @@
  */
 import type { View } from '@ringhold/sdk/membership'
 import { isAssertionFailure, type Limits } from '@ringhold/sdk/protocol'
-import type { Ring } from '@ringhold/sdk/ring'
 import type { FastifyBaseLogger } from 'fastify'
 import type { BufferPool } from '../memory/buffer-pool.ts'
 import type { ReplicationAccount } from '../memory/replication-account.ts'
 import { followUps } from '../net/follow-ups.ts'
+import type { EffectOnMembership } from '../node-core.ts'
 import type { ReplicationEffect } from '../replication/context.ts'
 import type { Moment, ReplicationEngine } from '../replication/engine.ts'
-import type { ViewChange } from '../replication/roles.ts'
 import type { ReplicationSettings } from '../replication/settings.ts'
 import type { NodeClock } from '../runtime/node-clock.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
@@ -48,16 +47,8 @@ export interface ReplicatorOptions {
   readonly clock: Pick<NodeClock, 'now'>
   readonly settings: Pick<ReplicationSettings, 'tickIntervalMs' | 'idleTickIntervalMs'>
   readonly view: () => View
-  /** Called with the peer URL of a node whose ring differs from this node's. */
-  readonly onRingSuspect: (peerUrl: string) => void
-  /** Called with the name of a member that has left requests unanswered, and should be probed. */
-  readonly onSilent: (member: string) => void
-  /** Called with the name of a member to which a request has failed. Default: none. */
-  readonly onFailed?: (member: string) => void
-  /** Called when this joining node has been filled, and may enter the ring. */
-  readonly onFilled: () => void
-  /** Called with the name of a member that is about to leave. */
-  readonly onLeavingSoon: (member: string) => void
+  /** Called with each effect that `NodeCore` passes on to membership. */
+  readonly toMembership: (effect: EffectOnMembership) => void
   /** Called when a whole cache, or all entries with a tag, were invalidated. */
   readonly onInvalidated: (cache: string, isOfTag: boolean) => void
 }
@@ -150,15 +141,14 @@ export class Replicator {
     }, batchDelayMs)
   }
 
-  viewChanged(change: ViewChange): void {
-    for (const [name, link] of this.#links)
-      if (change.view.get(name)?.urls.peer !== link.url) this.#closeLink(name, link)
-    this.#perform(this.#options.engine.viewChanged(change, this.#moment()))
+  /** Closes the links to the addresses that the members no longer have. */
+  viewChanged(view: View): void {
+    for (const [name, link] of this.#links) if (view.get(name)?.urls.peer !== link.url) this.#closeLink(name, link)
   }
 
-  /** Starts to fill this joining node with the entries that it will own in the future ring. */
-  fill(futureRing: () => Ring): void {
-    this.#perform(this.#options.engine.fill(futureRing, this.#moment()))
+  /** Runs an input of the replication engine at the current time, and performs its effects. */
+  run(input: (moment: Moment) => ReplicationEffect[]): void {
+    this.#perform(input(this.#moment()))
   }
 
   /** Resolves when the peers have prepared for this node's leave, or after `timeoutMs`. */
@@ -171,22 +161,9 @@ export class Replicator {
     clearTimeout(timer)
   }
 
-  woke(): void {
-    this.#perform(this.#options.engine.woke(this.#moment()))
-  }
-
   /** Tells the replication engine that a client gets no response from a member. */
   reportSilent(member: string): void {
     this.#perform(this.#options.engine.reportSilent(member, this.#moment()))
-  }
-
-  /** Reports that a member has not replied to any of the probes that were sent at the time `since`. */
-  unresponsive(member: string, since: number): void {
-    this.#perform(this.#options.engine.unresponsive(member, since, this.#moment()))
-  }
-
-  dropEverything(): void {
-    this.#perform(this.#options.engine.dropEverything(this.#moment()))
   }
 
   /** Stops the timers and closes all replication connections. */
@@ -257,18 +234,10 @@ export class Replicator {
   }
 
   #performRare(effect: Exclude<ReplicationEffect, { type: 'request' | 'reply' }>): void {
-    const { logger, view, onRingSuspect, onSilent, onInvalidated } = this.#options
+    const { logger, toMembership, onInvalidated } = this.#options
     switch (effect.type) {
       case 'free':
         free(effect.bytes)
-        break
-      case 'suspect-ring': {
-        const peerUrl = view().get(effect.member)?.urls.peer
-        if (peerUrl !== undefined) onRingSuspect(peerUrl)
-        break
-      }
-      case 'probe':
-        onSilent(effect.member)
         break
       case 'drain':
         // Let the peer requests that are already waiting in sockets be read first. The event loop polls all sockets
@@ -282,17 +251,14 @@ export class Replicator {
           effect.ms,
         )
         break
-      case 'prepare-ring':
-        this.#options.onLeavingSoon(effect.without)
-        break
-      case 'filled':
-        this.#options.onFilled()
-        break
       case 'invalidated':
         onInvalidated(effect.cache, effect.isOfTag)
         break
       case 'log':
         logger[effect.level](effect.fields, effect.text)
+        break
+      default:
+        toMembership(effect)
     }
   }
 
@@ -321,7 +287,7 @@ export class Replicator {
       connectTimeoutMs,
       awaitedBytes: () => this.#options.engine.awaitedBytes,
       onCompleted: (id, result) => {
-        if (result.type !== 'reply') this.#options.onFailed?.(name)
+        if (result.type !== 'reply') this.#options.toMembership({ type: 'request-failed', member: name })
         this.#onCompleted(id, result)
       },
       onProblem: (problem) => logger.debug({ peer: name, err: problem }, 'a connection to a peer failed'),
