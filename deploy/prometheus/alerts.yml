@@ -309,6 +309,17 @@ groups:
         annotations:
           summary: '{{ $labels.from }} cannot reach {{ $labels.to }} ({{ $labels.reason }})'
           description: Check RINGHOLD_PEER_URL, the firewalls and the MTU. Run `ringhold doctor`.
+      - alert: RingholdSeedsLost
+        expr: |
+          group by (job, namespace, fleet) (
+            (ringhold_seeds_lost > 0)
+              * on (job, namespace, instance) group_left (fleet) max by (job, namespace, instance, fleet) (ringhold_node_info)
+          )
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The seeds of a node of the fleet {{ $labels.fleet }} lead to no member'
+          description: A new node with these seeds would start a separate fleet. Update RINGHOLD_SEEDS. Run `ringhold doctor`.
       - alert: RingholdAssertionFailed
         expr: |
           (ringhold_failed_assertions_total > 0)

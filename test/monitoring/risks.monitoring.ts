@@ -115,6 +115,7 @@ test('each fault that a node reports raises its alert', async (t) => {
     AssertionFailed: 'failed_assertions_total',
     HandoverIncomplete: 'incomplete_handovers_total',
     ReplicasEvicted: 'under_replicated_entries',
+    SeedsLost: 'seeds_lost',
   }
   for (const [alert, name] of Object.entries(counters))
     t.strictSame(alertsAfter({ n1: `${healthy.n1}`.replace(`_${name} 0`, `_${name} 1`) }), [alert])

@@ -98,7 +98,9 @@ class FleetReader<Entry extends Value> {
       start = end
     }
     const failed = [...this.#watch.failed]
-    const dead = members.filter(({ name, status }) => status === 'dead' && !failed.includes(name))
+    const dead = members.filter(
+      ({ name, status, isWrittenOff }) => status === 'dead' && !isWrittenOff && !failed.includes(name),
+    )
     const names = dead.map(({ name }) => name).join(', ')
     return [
       ...(dead.length < copies ? [] : [`entries that only the dead nodes ${names} held are not included`]),

@@ -44,6 +44,7 @@ export type FindingCode =
   | 'single-copies'
   | 'incomplete-handover'
   | 'broken-link'
+  | 'seeds-lost'
   | 'file-rejected'
   | NodeNotice['code']
 

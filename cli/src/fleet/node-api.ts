@@ -63,7 +63,12 @@ export interface NodeStats extends NoticeCounts {
   readonly placement?: { readonly machine?: string }
   /** The kinds of file whose changed contents the node cannot use. */
   readonly rejectedFiles?: readonly string[]
-  readonly gossip?: { readonly stretch: number; readonly brokenLinks?: readonly BrokenLink[] }
+  readonly gossip?: {
+    readonly stretch: number
+    readonly brokenLinks?: readonly BrokenLink[]
+    /** The node's seeds, if none leads to a member. Absent up to version 0.6.0. */
+    readonly lostSeeds?: readonly string[]
+  }
   readonly copies: {
     /** Entries that the node coordinates, and for which a replica has no memory. */
     readonly underReplicatedEntries?: number

@@ -17,6 +17,9 @@ const reportedSingleShare = 0.1
 /** How long an incomplete handover is reported. */
 const handoverReportMs = 3_600_000
 
+/** Nodes guess their machine from the host of their peer URL, which is wrong behind a gateway with mapped ports. */
+const machineHint = 'If these nodes do not share a machine, set RINGHOLD_MACHINE on each.'
+
 const faultCodes: readonly FindingCode[] = ['broken-link', 'incomplete-handover', 'file-rejected']
 const layoutCodes: readonly FindingCode[] = [
   'node-loss',
@@ -24,6 +27,7 @@ const layoutCodes: readonly FindingCode[] = [
   'zone-loss',
   'no-reserved-memory',
   'weights-mismatch',
+  'seeds-lost',
 ]
 
 /** For each kind of file, its name and the effect of its rejection. node-settings.ts reports the caches file. */
@@ -39,6 +43,7 @@ export function risksOf(survival: Survival, stats: StatsByNode): Finding[] {
     ...linkFindings(brokenLinksOf(stats.values())),
     ...incompleteHandovers(stats),
     ...rejectedFiles(stats),
+    ...lostSeeds(stats),
     ...losses(survival),
     ...spareMemory(survival),
     ...weights(survival),
@@ -48,8 +53,11 @@ export function risksOf(survival: Survival, stats: StatsByNode): Finding[] {
 
 /** Returns whether a risk needs a cure. A full cache is normal, and so is any layout of a local fleet. */
 export function isSerious({ code }: Finding, stats: StatsByNode): boolean {
-  const isLocalFleet = [...stats.values()].every(({ placement }) => placement?.machine === 'localhost')
-  return faultCodes.includes(code) || (layoutCodes.includes(code) && !isLocalFleet)
+  return faultCodes.includes(code) || (layoutCodes.includes(code) && !isLocalFleet(stats))
+}
+
+function isLocalFleet(stats: StatsByNode): boolean {
+  return [...stats.values()].every(({ placement }) => placement?.machine === 'localhost')
 }
 
 /** Reports the costliest failure of each kind, unless it repeats a smaller one or is obviously intended. */
@@ -61,7 +69,7 @@ function losses({ nodes, failures }: Survival): Finding[] {
   const isLocal = nodes.every((each) => isLocalHost(each.machine ?? each.host))
   if (node)
     return isLocal ? [] : [lossFinding(node, 'The replication factor is 1. Start a new fleet with RINGHOLD_COPIES=2.')]
-  const found = machine && !isLocal ? [lossFinding(machine, machineCure(machine, nodes))] : []
+  const found = machine && !isLocal ? [lossFinding(machine, `${machineCure(machine, nodes)} ${machineHint}`)] : []
   if (zone && zone.nodes.length < nodes.length && zone.nodes.join() !== found[0]?.nodes.join())
     found.push(lossFinding(zone, balanceCure('zone', nodes)))
   return found
@@ -173,6 +181,16 @@ function incompleteHandovers(stats: StatsByNode): Finding[] {
       "Raise the supervisor's grace period, and RINGHOLD_LEAVE_TIMEOUT_MS if it is set. Stop a node only while all keys are fully replicated. This finding ends after an hour."
     return notice('incomplete-handover', [node], text, advice)
   })
+}
+
+function lostSeeds(stats: StatsByNode): Finding[] {
+  const nodes = [...stats].filter(([, { gossip }]) => gossip?.lostSeeds?.length).map(([name]) => name)
+  if (nodes.length === 0) return []
+  const seeds = new Set([...stats.values()].flatMap(({ gossip }) => gossip?.lostSeeds ?? []))
+  const text = `no seed of ${listText(nodes)} leads to a member (${[...seeds].join(', ')}), so a new node with these seeds would start a separate fleet`
+  const cure = 'Start a seed again, or put current members into RINGHOLD_SEEDS and restart these nodes one at a time.'
+  const exception = isLocalFleet(stats) ? ' A fleet of `ringhold up` needs neither, because it chooses its seeds.' : ''
+  return [notice('seeds-lost', nodes, printable(text), cure + exception)]
 }
 
 function rejectedFiles(stats: StatsByNode): Finding[] {

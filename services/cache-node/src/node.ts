@@ -342,10 +342,14 @@ export class CacheNode {
 
   /** Gossip and failure detection statistics. */
   get gossip(): GossipCounters &
-    Readonly<DetectorCounts> & { readonly stretch: number; readonly brokenLinks: BrokenLink[] } {
+    Readonly<DetectorCounts> & {
+      readonly stretch: number
+      readonly brokenLinks: BrokenLink[]
+      readonly lostSeeds: string[]
+    } {
     const counts = this.#core.membership?.detectorCounts ?? { suspicions: 0, deaths: 0, refutations: 0 }
-    const { healthMultiplier: stretch = 1, brokenLinks = [] } = this.#core.membership ?? {}
-    return { ...this.#gossip, ...counts, stretch, brokenLinks }
+    const { healthMultiplier: stretch = 1, brokenLinks = [], lostSeeds = [] } = this.#core.membership ?? {}
+    return { ...this.#gossip, ...counts, stretch, brokenLinks, lostSeeds }
   }
 
   /** Replication status and statistics. */

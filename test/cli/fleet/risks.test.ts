@@ -34,12 +34,14 @@ function fleetOf(rows: readonly Row[], copies = 2): Evidence {
 const on = (machines: string, more: Row = {}): Row[] => [...machines].map((machine) => ({ machine, ...more }))
 const reserved = (bytes: number): Row => ({ bytes: 85, caches: { carts: { bytes, settings: { memoryShare: 0.5 } } } })
 const handover = (agoMs: number): Row => ({ copies: { incompleteHandovers: [{ node: 'n9', entries: 7, agoMs }] } })
+const seedless: Row = { gossip: { lostSeeds: ['http://c:7101'] } }
 const link = { from: 'n1', to: 'n2', url: 'http://b:7101', reason: 'silent' }
 
 test('each risk names its cure, fails only a strict check, and is in the console', async (t) => {
   const rows: [Evidence, code: string, words: RegExp][] = [
     [fleetOf(on('ab'), 1), 'node-loss', /cost 5\d\.\d % .*RINGHOLD_COPIES/],
-    [fleetOf(on('aa')), 'machine-loss', /100\.0 % .*two machines/],
+    [fleetOf(on('aa')), 'machine-loss', /100\.0 % .*two machines.*RINGHOLD_MACHINE/],
+    [fleetOf(on('ab', seedless)), 'seeds-lost', /of n1 and n2 .*\(http:\/\/c:7101\).*RINGHOLD_SEEDS/],
     [fleetOf(on('aabc')), 'machine-loss', /machine a \(n1 and n2\) would cost 10\.\d % .*\(2 \+ 1 \+ 1\)/],
     [fleetOf(on('aabb', { zone: 'eu' })), 'machine-loss', /1[67]\.\d % .*Unset RINGHOLD_ZONE/],
     [fleetOf([...on('ab', { zone: 'x' }), ...on('ab', { zone: 'y' })]), 'machine-loss', /the same RINGHOLD_ZONE/],
@@ -89,6 +91,8 @@ test('an even, full or local fleet passes a strict check', async (t) => {
     [fleetOf(on('ab', { copies: { underReplicatedEntries: 20 } })), ['single-copies']],
     [fleetOf(on('ab', handover(3_600_000))), []],
     [fleetOf([local, local], 1), []],
+    [fleetOf(on('ab', { gossip: { lostSeeds: [] } })), []],
+    [fleetOf([local, { ...local, ...seedless }]), ['seeds-lost']],
     [fleetOf(on('abc', { ...local, ...reserved(40) })), ['no-reserved-memory']],
   ]
   for (const [at, [fleet, codes]] of rows.entries()) {

@@ -1,6 +1,6 @@
 /** Tests which answers of its seeds keep a node from starting alone, and for how long nodes look for others. */
 import { test } from 'tap'
-import { eagerMs } from '#node/membership/seeds.js'
+import { eagerMs, lostAfterMs } from '#node/membership/seeds.js'
 import { formerMembersMax, searchMsMax } from '#node/membership/successor-search.js'
 import { SimFleet, urlOf } from '../fleet.ts'
 import { five, runningFleet } from '../scenario.ts'
@@ -58,6 +58,34 @@ test('the retries of a seed that stays away back off again', async (t) => {
   const before = other.messagesSent
   fleet.run(20_000)
   t.ok(other.messagesSent - before <= 10)
+})
+
+test('a node reports its seeds for as long as none leads to a member, but not while one restarts', async (t) => {
+  const fleet = runningFleet(['seed'], { seed: 1 })
+  fleet.names.set('alias', ['seed']).set('all', ['seed', 'in-a-name'])
+  const lists = {
+    direct: ['seed'],
+    aliased: ['alias'],
+    itself: ['seed', 'itself'],
+    'in-a-name': ['all'],
+    two: ['seed', 'direct'],
+  }
+  for (const [name, hosts] of Object.entries(lists)) fleet.start(name, { seeds: hosts.map(urlOf) })
+  const lost = () => fleet.up.flatMap(({ name, membership }) => membership.lostSeeds.map((url) => `${name} ${url}`))
+  const staysQuiet = (ms: number) => fleet.msUntil(() => lost().length > 0, ms) === undefined
+  t.ok(staysQuiet(2 * lostAfterMs))
+  fleet.process('seed').kill()
+  t.ok(staysQuiet(lostAfterMs - 5_000))
+  fleet.start('seed')
+  t.ok(staysQuiet(2 * lostAfterMs), 'the seed has restarted, and has no seeds itself')
+  fleet.process('seed').kill()
+  fleet.run(lostAfterMs + 3_000)
+  t.strictSame(lost(), [`direct ${urlOf('seed')}`, `aliased ${urlOf('alias')}`])
+  for (const name of ['itself', 'in-a-name', 'two', 'direct']) fleet.process(name).kill()
+  fleet.run(eagerMs + 10_000)
+  t.equal(lost().length, 1, 'the report does not expire')
+  fleet.start('replacement', { url: urlOf('seed') })
+  t.ok(fleet.msUntil(() => lost().length === 0, 15_000))
 })
 
 test('the last node tries only the members that left last, and not for long', async (t) => {

@@ -238,6 +238,11 @@ export class Membership {
     return [...this.#admission.brokenLinks, ...this.#links.list]
   }
 
+  /** This node's seeds, if none of them leads to a member, so that a new node with these seeds would start alone. */
+  get lostSeeds(): string[] {
+    return this.#seeds.lostUrls
+  }
+
   /** Explains why this node stays out of a running fleet, if it does. */
   get obstacle(): string | undefined {
     const { keptOutBy } = this.#lifecycle
@@ -310,6 +315,7 @@ export class Membership {
       this.#detector.tick()
       this.#pushPull.tick()
       this.#reconnector.tick(this.#seeds)
+      this.#seeds.checkLoss()
       this.#links.tick()
       this.#lifecycle.tick()
       core.falseDeaths.tick()

@@ -27,6 +27,9 @@ export const eagerMs = 900_000
 const eagerNodesMean = 16
 /** How long a seed's rejection counts if the seed then stays silent. A busy seed misses single requests. */
 const rejectionLifetimeMs = 5_000
+/** Seeds are reported as lost after this long, so that a seed's restart is not. */
+export const lostAfterMs = 25_000
+const lossCheckEveryMs = 1_000
 
 /** One resolved address of a seed, with its retry state. */
 interface SeedAddress {
@@ -63,6 +66,8 @@ export class Seeds {
   #hasMetMember = false
   #eagerUntil = Number.NEGATIVE_INFINITY
   #listsSelf = false
+  #lostSince: number | undefined
+  #lossCheckAt = 0
 
   constructor(core: MembershipCore, pushPull: PushPull) {
     this.#core = core
@@ -115,8 +120,24 @@ export class Seeds {
 
   /** True if a member has gone recently, and none of the configured seeds leads to a live member. */
   get areLost(): boolean {
-    if (this.#core.awake >= this.#eagerUntil || this.#listsSelf || this.#names.length === 0) return false
-    return !this.#names.some((name) => this.#leadsToMember(name))
+    return this.#core.awake < this.#eagerUntil && this.#leadNowhere
+  }
+
+  /** The configured seeds, if none has led to a live member for `lostAfterMs`. Otherwise the list is empty. */
+  get lostUrls(): string[] {
+    return this.#lostSince !== undefined && this.#core.awake - this.#lostSince >= lostAfterMs ? this.urls : []
+  }
+
+  /** Records since when no seed has led to a live member. Called on each tick once the search has ended. */
+  checkLoss(): void {
+    const { awake } = this.#core
+    if (awake < this.#lossCheckAt) return
+    this.#lossCheckAt = awake + lossCheckEveryMs
+    this.#lostSince = this.#leadNowhere ? (this.#lostSince ?? awake) : undefined
+  }
+
+  get #leadNowhere(): boolean {
+    return !this.#listsSelf && this.#names.length > 0 && !this.#names.some((name) => this.#leadsToMember(name))
   }
 
   /** True while the first attempt at an address is in flight, which may yet reveal a running fleet. */

@@ -286,6 +286,9 @@ function addRisks(add: Add, { placement, rejectedFiles, gossip }: NodeStats): vo
     '1 for each kind of file whose changed contents are unusable, so that the previous ones stay in use.',
     ...rejectedFiles.map((file): Sample => [1, { file }]),
   )
+  add('ringhold_seeds_lost', 'gauge', "1 if none of this node's seeds leads to a member.", [
+    Number(gossip.lostSeeds.length > 0),
+  ])
   // Prometheus rejects a repeated series.
   const links = new Map(gossip.brokenLinks.map(({ from, to, reason }) => [`${from} ${to}`, { from, to, reason }]))
   add(
