@@ -70,6 +70,13 @@ export interface SentCommand {
   readonly caller?: { readonly destroyed: boolean }
 }
 
+/** The settings that an operator gives a process. By default, it has the right address, and the world's seeds. */
+export interface Deployment {
+  readonly seeds?: readonly string[]
+  readonly peerUrl?: string
+  readonly joinTimeoutMs?: number
+}
+
 const gossipTickMs = 100
 const { tickIntervalMs: busyTickMs, idleTickIntervalMs: idleTickMs } = defaultReplicationSettings
 const sweepMs = 100
@@ -120,7 +127,10 @@ export class SimNode implements Server {
   #ticks = 0
   #isIdle = false
 
-  constructor(world: World, { name, clock, run }: { name: string; clock: LocalClock; run: number }) {
+  constructor(
+    world: World,
+    { name, clock, run, ...deployment }: { name: string; clock: LocalClock; run: number } & Deployment,
+  ) {
     const { plan } = world
     this.#world = world
     this.#clock = clock
@@ -184,10 +194,16 @@ export class SimNode implements Server {
     this.core = new NodeCore({ engine, clock: { suspectedPauseMs: 0 }, parts, ringOf, onRingChanged })
     this.engine = this.core.engine
     this.membership = this.core.createMembership({
-      self: { name, urls: { client: clientUrlOf(name), peer: this.url }, zone: '', weight, instance: this.instance },
+      self: {
+        name,
+        urls: { client: clientUrlOf(name), peer: deployment.peerUrl ?? this.url },
+        zone: '',
+        weight,
+        instance: this.instance,
+      },
       fleet: { name: fleetName, copies: plan.copies },
-      seeds: world.seeds.filter((url) => url !== this.url),
-      joinTimeoutMs: 60_000,
+      seeds: deployment.seeds ?? world.seeds.filter((url) => url !== this.url),
+      joinTimeoutMs: deployment.joinTimeoutMs ?? 60_000,
       settings: membershipSettings(plan),
       random,
     })

@@ -25,7 +25,7 @@ import { Oracle } from './oracle.ts'
 import { Overlaps } from './overlaps.ts'
 import type { Plan } from './plan.ts'
 import { SimClient } from './sim-client.ts'
-import { SimNode, urlOf } from './sim-node.ts'
+import { type Deployment, SimNode, urlOf } from './sim-node.ts'
 import { between, type Random, streamOf } from './streams.ts'
 import { Traffic } from './traffic.ts'
 import type { HeldVisitor } from './watched-store.ts'
@@ -178,11 +178,11 @@ export class World {
     return undefined
   }
 
-  start(name: string): void {
+  start(name: string, deployment: Deployment = {}): void {
     if (this.#byName.get(name)?.isRunning) return
     const run = (this.#runs.get(name) ?? 0) + 1
     this.#runs.set(name, run)
-    const node = new SimNode(this, { name, clock: this.clockOf(name), run })
+    const node = new SimNode(this, { name, clock: this.clockOf(name), run, ...deployment })
     this.#byName.set(name, node)
     this.log(`${name} starts`)
     this.joins.started(node)

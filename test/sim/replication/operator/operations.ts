@@ -1,0 +1,154 @@
+/** The operator's tasks and mistakes. Each must keep the entries, stop before it costs any, or be warned of. */
+import { type RingholdError, selfChecks } from '@ringhold/sdk/protocol'
+import { lostAfterMs } from '#node/membership/seeds.js'
+import { urlOf } from '../sim-node.ts'
+import { Operator } from './operator.ts'
+
+/** Starts with a healthy fleet of at least three nodes, and leaves one behind. */
+export type Operation = (operator: Operator) => void
+
+export const operations = {
+  'a rolling restart': (operator) => void operator.rollOut(),
+
+  'scaling up and down': (operator) => {
+    const added = [operator.newName(), operator.newName()]
+    for (const name of added) operator.start(name)
+    for (const _ of added) {
+      operator.awaitHealth()
+      operator.stop(operator.pick(operator.names))
+    }
+  },
+
+  'the replacement of a crashed machine': (operator) => {
+    operator.world.named(operator.pick(operator.names))?.end(operator.pick(['down', 'silent']))
+    operator.seeds = operator.names
+    operator.wait(operator.pick([0, 15_000]))
+    operator.start(operator.newName())
+  },
+
+  'a move to other machines': (operator) => {
+    for (const old of operator.names) {
+      operator.seeds = operator.names
+      operator.start(operator.newName())
+      operator.awaitHealth()
+      operator.stop(old)
+    }
+  },
+
+  'the removal of the only seed': (operator) => {
+    const seed = operator.pick(operator.names)
+    operator.seeds = [seed]
+    operator.rollOut()
+    operator.awaitHealth()
+    operator.stop(seed)
+    requireSeedWarning(operator)
+    operator.seeds = operator.names
+    operator.start(operator.newName())
+  },
+
+  'the rollout of a wrong seed list': (operator) => {
+    const name = operator.pick(operator.names)
+    operator.rollOut(() => ({ seeds: [urlOf('typo')] }), [name])
+    requireSeedWarning(operator, [name])
+    operator.seeds = operator.names
+    operator.rollOut(undefined, [name])
+  },
+
+  'adding nodes whose addresses work only after readiness': (operator) => {
+    const added = [operator.newName(), operator.newName(), operator.newName()]
+    for (const name of added) {
+      operator.world.publishedWhenReady.add(name)
+      operator.start(name)
+    }
+    for (const name of added) {
+      operator.awaitHealth()
+      operator.stop(name)
+    }
+  },
+} satisfies Record<string, Operation>
+
+/** The operations that break a rule, each with that rule. docs/internals/faults.md describes them. */
+export const knownFaults: Record<string, readonly [rule: string, operation: Operation]> = {
+  'the rollout of a wrong peer port': [
+    'the rollout stops at its second node',
+    wrongPeerUrl((name) => `http://${name}:7102`),
+  ],
+  'a replaced machine returns after twelve minutes, and meets its replacement first': [
+    'no deleted entry returns',
+    returnOfReplacedMachine,
+  ],
+  'two newcomers cannot reach each other': ['every key is readable', newcomersApart],
+}
+
+/** Starts a fleet, and performs the given operations or three drawn ones. It ends at the first broken rule. */
+export function operate(seed: number, given?: readonly Operation[]): Operator {
+  const operator = new Operator(seed)
+  const onFailure = ({ message }: RingholdError) => operator.require(false, message)
+  selfChecks.listeners.add(onFailure)
+  try {
+    operator.seeds = Array.from({ length: given ? 3 : operator.pick([3, 4, 5]) }, () => operator.newName())
+    for (const name of operator.seeds) operator.start(name)
+    operator.awaitHealth()
+    operator.storeEntries()
+    for (const operation of given ?? [1, 2, 3].map(() => operator.pick(Object.values(operations)))) {
+      operator.seeds = operator.names.slice(0, operator.pick([2, 5]))
+      operator.deleteSome()
+      operation(operator)
+      if (operator.breaches.length > 0) break
+      operator.awaitHealth()
+      operator.checkEntries()
+    }
+  } finally {
+    selfChecks.listeners.delete(onFailure)
+  }
+  return operator
+}
+
+function requireSeedWarning(operator: Operator, names = operator.names): void {
+  const warns = (name: string) => operator.world.named(name)?.membership.lostSeeds.length !== 0
+  operator.require(
+    operator.until(() => names.every(warns), lostAfterMs + 5_000),
+    'the nodes warn of their seeds',
+  )
+}
+
+/** Returns an operation that rolls out a wrong peer URL, and then corrects it on the nodes that have got it. */
+function wrongPeerUrl(peerUrlOf: (name: string) => string): Operation {
+  return (operator) => {
+    const restarted = operator.rollOut((name) => ({ peerUrl: peerUrlOf(name) }))
+    operator.require(restarted.length <= 2, 'the rollout stops at its second node')
+    operator.checkEntries(operator.names.find((name) => !restarted.includes(name)))
+    operator.rollOut(undefined, operator.pick([restarted, restarted.toReversed()]))
+  }
+}
+
+function returnOfReplacedMachine(operator: Operator): void {
+  const [away, ...old] = operator.names as [string, ...string[]]
+  const replacement = operator.newName()
+  setLinks(operator, 'cut', away, [...old, replacement])
+  operator.awaitHealth(old)
+  operator.start(replacement)
+  operator.awaitHealth([...old, replacement])
+  operator.deleteSome(replacement)
+  operator.wait(12 * 60_000)
+  setLinks(operator, 'heal', away, [replacement])
+  operator.until(() => operator.world.named(away)?.member(replacement) !== undefined)
+  setLinks(operator, 'heal', away, old)
+  operator.wait(20_000)
+}
+
+function newcomersApart(operator: Operator): void {
+  const [member, first, second] = [operator.pick(operator.names), operator.newName(), operator.newName()]
+  setLinks(operator, 'cut', first, [second])
+  for (const name of [first, second]) operator.start(name)
+  operator.wait(35_000)
+  operator.checkEntries(member)
+  setLinks(operator, 'heal', first, [second])
+}
+
+function setLinks({ world }: Operator, action: 'cut' | 'heal', name: string, others: readonly string[]): void {
+  for (const other of others) {
+    world.network[action](name, other)
+    world.network[action](other, name)
+  }
+}
