@@ -272,6 +272,13 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: "done('works');",
   },
   {
+    name: 'every unreached node reports ready, so a rollout of a wrong address goes on',
+    caughtBy: testOf('sim/conditions/links.test', 'one unreached node reports ready at a time'),
+    file: '#node/membership/admission.js',
+    find: 'if (this.turnHolder !== undefined)',
+    replace: 'if (false)',
+  },
+  {
     name: 'an older clone without peers takes the name of a member',
     caughtBy: conditionsPlan('the established process keeps running'),
     file: '#node/membership/name-conflict.js',

@@ -264,6 +264,8 @@ export class SimProcess {
   secret = ''
   /** Whether the process sends and reads only the fields that version 0.5.0 knows. */
   hasOldMessages = false
+  /** Whether the process gives no waiting node the turn to report ready, like version 0.6.0. */
+  namesNoTurn = false
   onRequest: ((message: PeerMessage) => void) | undefined
   /** The effects that the process emitted, with their times. Network effects and log lines are left out. */
   readonly recordedEffects: RecordedEffect[] = []
@@ -460,8 +462,18 @@ export class SimProcess {
   }
 
   #known(message: PeerMessage): PeerMessage {
-    if (!this.hasOldMessages) return message
-    const newFields = ['keptOutBy', 'founderId', 'lacksCopies', 'rival', 'seniority', 'padding', 'reason', 'isUnready']
+    if (!this.hasOldMessages) return this.namesNoTurn ? ({ ...message, readyTurn: undefined } as never) : message
+    const newFields = [
+      'keptOutBy',
+      'readyTurn',
+      'founderId',
+      'lacksCopies',
+      'rival',
+      'seniority',
+      'padding',
+      'reason',
+      'isUnready',
+    ]
     return Object.fromEntries(Object.entries(message).filter(([field]) => !newFields.includes(field))) as never
   }
 

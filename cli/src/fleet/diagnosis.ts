@@ -51,6 +51,8 @@ const clockSkewMsMax = 2_500
 const memoryShareMax = 0.9
 /** For this long after its start, a node may be slow only because it is compiling code and receiving entries. */
 const warmUpMs = 30_000
+/** A ready node may be off the ring for this long, because some platforms publish its address only after readiness. */
+const offRingGraceMs = 60_000
 /** The name under which nodes count the scripts that exceeded a limit, among the refused commands. */
 const scriptLimit = 'script:limit'
 /** A finding names this many keys, and counts the others. */
@@ -60,6 +62,7 @@ const namedKeysMax = 3
 export function diagnose(evidence: Evidence): Finding[] {
   const findings = [
     ...missingMembers(evidence),
+    ...readyOffRing(evidence),
     ...disagreement(evidence),
     ...copies(evidence),
     ...risksOf(survivalOf(evidence.survey, evidence.stats), evidence.stats),
@@ -124,6 +127,17 @@ function missingMembers({ survey, stats }: Evidence): Finding[] {
     if (link) return problem('dead', [name], `${name} is running, but counts as dead because ${link.text}`, link.advice)
     const advice = `Restart it or start a replacement node. If it will not return, run \`ringhold forget ${name}\`.`
     return problem('dead', [name], `${name} is dead`, advice)
+  })
+}
+
+/** Reports the nodes that look healthy to a rollout, but hold no entries. `missingMembers` reports the dead ones. */
+function readyOffRing({ survey, stats }: Evidence): Finding[] {
+  const overdue = brokenLinksOf(stats.values()).filter(({ readyOffRingMs = 0 }) => readyOffRingMs > offRingGraceMs)
+  return [...new Set(overdue.flatMap(({ waiting }) => waiting ?? []))].flatMap((name) => {
+    const link = linkBlocking(name, stats)
+    if (!link || survey.members.some((member) => member.name === name && shownStatus(member) === 'dead')) return []
+    const text = `${printable(name)} reports ready, but has owned no keys for over a minute, because ${link.text}`
+    return problem('off-ring', [name], text, `Pause any rollout. ${link.advice}`)
   })
 }
 

@@ -16,6 +16,7 @@ export type FindingCode =
   | 'unreachable'
   | 'dead'
   | 'not-ready'
+  | 'off-ring'
   | 'rings-differ'
   | 'copies-missing'
   | 'too-few-nodes'

@@ -95,6 +95,8 @@ export interface BrokenLink {
   readonly reason: string
   /** The end that stays off the ring because of this link. */
   readonly waiting?: string
+  /** For how long that node has been off the ring, if it reports ready. Absent up to version 0.6.0. */
+  readonly readyOffRingMs?: number
 }
 
 /** The settings of a cache, from RINGHOLD_CACHES. */

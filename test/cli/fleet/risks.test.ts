@@ -124,6 +124,14 @@ test('missing copies and an unready node stay problems, with a broken link as th
   t.match(diagnose({ ...fleet, health })[0], { code: 'not-ready', text: /keeps n2 off the ring/, advice: /MTU/ })
 })
 
+test('a ready node that has been off the ring for more than a minute is a problem', async (t) => {
+  const problemsAfter = (readyOffRingMs?: number) =>
+    diagnose(fleetOf(on('ab', { gossip: { brokenLinks: [{ ...link, to: 'n9', waiting: 'n9', readyOffRingMs }] } })))
+      .filter(isProblem)
+      .map(({ code, nodes }) => `${code} ${nodes}`)
+  t.strictSame([undefined, 60_000, 60_001].map(problemsAfter), [[], [], ['off-ring n9']])
+})
+
 test('a broken link hides a shortage of CPU only on the nodes whose probes it fails', async (t) => {
   const slowNodes = (broken: object) =>
     diagnose(fleetOf(on('abc', { gossip: { stretch: 3, brokenLinks: [broken] } })))

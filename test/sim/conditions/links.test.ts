@@ -270,6 +270,49 @@ test('a node that waits off the ring succeeds the last node that leaves', async 
   t.equal(last.status('new'), 'alive', 'which enters the ring after its fill')
 })
 
+function startUnreached(fleet: SimFleet, name: string): void {
+  fleet.routes.set(urlOf(name), 'refused')
+  fleet.start(name, { seeds: [urlOf('node-1')] })
+}
+
+function readyOffRing({ up }: SimFleet): string[] {
+  return up.filter((process) => process.membership.isReadyUnreached && !isAlive(process)).map(({ name }) => name)
+}
+
+test('one unreached node reports ready at a time, until it enters the ring or ends', async (t) => {
+  const fleet = runningFleet(three, { seed: 1 })
+  startUnreached(fleet, 'z')
+  fleet.run(31_000)
+  for (const name of ['a', 'b', 'c']) startUnreached(fleet, name)
+  fleet.run(40_000)
+  t.strictSame(readyOffRing(fleet), ['z'])
+  t.match(fleet.process('a').membership.obstacle, /z is unreachable too/)
+  for (const name of [...three, 'z']) {
+    const overdue = fleet
+      .process(name)
+      .membership.brokenLinks.filter(({ readyOffRingMs = 0 }) => readyOffRingMs > minute)
+    t.strictSame([...new Set(overdue.map(({ waiting }) => waiting))], ['z'], `${name} reports the ready node`)
+  }
+  fleet.cut(['a'], three)
+  fleet.run(5_000)
+  fleet.heal()
+  t.strictSame(readyOffRing(fleet), ['z'], 'lost messages do not pass the turn')
+  fleet.routes.delete(urlOf('z'))
+  fleet.run(8_000)
+  t.strictSame(readyOffRing(fleet), ['a'])
+  fleet.process('a').loseHost()
+  fleet.run(20_000)
+  t.strictSame(readyOffRing(fleet), ['b'])
+})
+
+test('beside members of version 0.6.0, every unreached node reports ready', async (t) => {
+  const fleet = runningFleet(three, { seed: 1 })
+  for (const process of fleet.up) process.namesNoTurn = true
+  for (const name of ['a', 'b']) startUnreached(fleet, name)
+  fleet.run(31_000)
+  t.strictSame(readyOffRing(fleet), ['a', 'b'])
+})
+
 test('peers of version 0.5.0 test the address of a newcomer', async (t) => {
   const fleet = runningFleet(three, { seed: 1 })
   for (const process of fleet.up) process.hasOldMessages = true

@@ -11,7 +11,10 @@
  *
  * After a partition, a node may list all peers as dead. Its witness is then the peer that it has just met again.
  *
- * If the tests keep failing, the node withdraws and keeps testing.
+ * If the tests keep failing, the node withdraws and keeps testing. Some platforms publish an address only after
+ * readiness, so an unreached node reports ready after a while. Only one waiting node does so at a time, which stops the
+ * rollout of a wrong address at its second node. Waiting nodes cannot reach each other, so the members name the one
+ * whose turn it is. Members of version 0.6.0 name none, and hold no node back.
  */
 import type { Member } from '@ringhold/sdk/membership'
 import { isOnRing } from '@ringhold/sdk/protocol'
@@ -30,6 +33,8 @@ const slowLinkTimeouts = 3
 const unansweredMsMax = 8_000
 /** An unreached node reports ready after this long, because some platforms publish its name only then. */
 const readyAfterMs = 30_000
+/** A node waits for this long after a member last gave the turn to another node. It covers several gossip rounds. */
+const turnLifetimeMs = 3_000
 
 interface Witness {
   readonly instance: string
@@ -57,6 +62,8 @@ export class Admission {
   /** A node from the other side of a partition that is dead in the member list, but has sent a message since. */
   #metAgain: Member | undefined
   #contactAt = Number.NEGATIVE_INFINITY
+  /** The other waiting node to which a member has last given the turn to report ready. */
+  #otherTurn: { readonly name: string; readonly at: number } | undefined
 
   constructor(core: MembershipCore, builder: MessageBuilder, events: AdmissionEvents) {
     this.#core = core
@@ -70,7 +77,14 @@ export class Admission {
     const { keptOutBy } = lifecycle
     if (keptOutBy === undefined) return []
     const links = this.#confirmedFailures()
-    return (links.length > 0 ? links : [keptOutBy]).map((link) => ({ ...link, waiting: self.name }))
+    return (links.length > 0 ? links : [keptOutBy]).map((link) => ({ ...keptOutBy, ...link, waiting: self.name }))
+  }
+
+  /** The other waiting node because of which this one may not report ready. Only later messages end its turn. */
+  get turnHolder(): string | undefined {
+    const turn = this.#otherTurn
+    if (turn === undefined || this.#core.lifecycle.isReadyUnreached) return undefined
+    return this.#contactAt - turn.at < turnLifetimeMs ? turn.name : undefined
   }
 
   /**
@@ -86,9 +100,10 @@ export class Admission {
   /** Records a message from another node, before it is merged. */
   contacted(message: GossipEnvelope): void {
     const core = this.#core
-    const { from } = message
+    const { from, readyTurn } = message
     if (!isOnRing(from.status)) return
     this.#contactAt = core.awake
+    if (readyTurn !== undefined && readyTurn !== core.self.name) this.#otherTurn = { name: readyTurn, at: core.awake }
     core.lifecycle.met(message)
     if (core.memberList.get(from.name)?.status === 'dead') this.#metAgain ??= from
   }
@@ -192,6 +207,7 @@ export class Admission {
       core.log('warn', `this node stays off the ring and keeps trying, because ${describeLink(link)}`, { link })
     lifecycle.withdraw(link)
     if (lifecycle.isReadyUnreached || link.to !== core.self.name || core.uptimeMs < readyAfterMs) return
+    if (this.turnHolder !== undefined) return
     core.log('warn', 'reporting ready although this node is not reachable; it only forwards commands until it is')
     lifecycle.reportReadyUnreached()
   }

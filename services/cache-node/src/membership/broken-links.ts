@@ -24,11 +24,18 @@ interface TestedLink {
   broken: BrokenLink | undefined
 }
 
+interface WaitingReport {
+  readonly link: BrokenLink
+  readonly until: number
+  /** Whether the node reports ready, or has been on a ring and so probably does. */
+  readonly mayBeReady: boolean
+}
+
 export class BrokenLinks {
   readonly #core: MembershipCore
   readonly #builder: MessageBuilder
   readonly #tested = new Map<string, TestedLink>()
-  readonly #reported = new Map<string, { readonly link: BrokenLink; readonly until: number }>()
+  readonly #reported = new Map<string, WaitingReport>()
 
   constructor(core: MembershipCore, builder: MessageBuilder) {
     this.#core = core
@@ -55,22 +62,37 @@ export class BrokenLinks {
 
   /** Records whether the sender of a message is waiting to enter the ring. */
   received({ from, keptOutBy }: GossipEnvelope): void {
-    if (keptOutBy === undefined) return void this.#reported.delete(from.name)
+    if (keptOutBy === undefined) return void this.#endReport(from.name)
     const isNew = !this.#reported.has(from.name)
     if (from.name === this.#core.self.name || (isNew && this.#reported.size >= brokenLinksMax)) return
     const link = { ...keptOutBy, waiting: from.name }
-    this.#reported.set(from.name, { link, until: this.#core.awake + reportLifetimeMs })
+    const mayBeReady = link.readyOffRingMs !== undefined || from.status === 'dead'
+    this.#reported.set(from.name, { link, until: this.#core.awake + reportLifetimeMs, mayBeReady })
+    this.#chooseReadyTurn()
     if (isNew) this.#core.log('warn', `${from.name} stays off the ring, because ${describeLink(link)}`, { link })
   }
 
   tick(): void {
     const { awake, memberList, lifecycle } = this.#core
-    for (const [name, { until }] of this.#reported) if (awake >= until) this.#reported.delete(name)
+    for (const [name, { until }] of this.#reported) if (awake >= until) this.#endReport(name)
     for (const [name, tested] of this.#tested) {
       const peer = memberList.livePeer(name)
       if (peer?.instance !== tested.instance || lifecycle.keptOutBy) this.#tested.delete(name)
       else if (awake >= tested.dueAt) this.#test(peer, tested)
     }
+  }
+
+  #endReport(name: string): void {
+    if (this.#reported.delete(name)) this.#chooseReadyTurn()
+  }
+
+  /** Gives the turn to a node that is ready already, or else to the smallest name, so that all members choose alike. */
+  #chooseReadyTurn(): void {
+    const unreached = [...this.#reported].filter(
+      ([name, { link }]) => link.to === name || link.readyOffRingMs !== undefined,
+    )
+    const ready = unreached.filter(([, { mayBeReady }]) => mayBeReady)
+    this.#core.readyTurn = (ready.length > 0 ? ready : unreached).map(([name]) => name).sort()[0]
   }
 
   #test(peer: Member, tested: TestedLink): void {

@@ -55,6 +55,8 @@ export class MembershipCore {
   readonly effects: MembershipEffect[] = []
   /** Counts of suspicions, deaths and refutations that this node has observed since it started. */
   readonly detectorCounts: DetectorCounts = { suspicions: 0, deaths: 0, refutations: 0 }
+  /** The waiting node whose turn it is to report ready, as `BrokenLinks` has chosen it. */
+  readyTurn: string | undefined
   /** When this node started, on the clock of `now`. */
   startedAt = 0
   /** The IDs that the fleet answers to, sorted. See fleet-ids.ts. */

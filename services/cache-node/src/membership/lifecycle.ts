@@ -37,6 +37,7 @@ type LifecycleState =
       /** The phase from which the node goes on when it is admitted. */
       resumes: LifecyclePhase
       link: BrokenLink
+      readonly since: number
       /** When the node's entries become outdated. It is infinite once they have been dropped. */
       outdatedAt: number
     }
@@ -118,7 +119,9 @@ export class Lifecycle {
 
   /** The link because of which this node has withdrawn. */
   get keptOutBy(): BrokenLink | undefined {
-    return this.#state.phase === 'withdrawn' ? this.#state.link : undefined
+    if (this.#state.phase !== 'withdrawn') return undefined
+    const { link, since } = this.#state
+    return this.#isReadyUnreached ? { ...link, readyOffRingMs: Math.max(0, Math.floor(this.#core.now - since)) } : link
   }
 
   /** Set while this node is a founder. An older founder has the smaller ID. */
@@ -210,7 +213,7 @@ export class Lifecycle {
     // A longer outage has been judged already: the entries were dropped, or this node was on the side that keeps them.
     const outageMs = partition.outage?.ms ?? 0
     const outdatedAt = now + settings.outageMsMax - (outageMs < settings.outageMsMax ? outageMs : 0)
-    this.#become({ phase: 'withdrawn', resumes: this.phase, link, outdatedAt }, self.incarnation + 1)
+    this.#become({ phase: 'withdrawn', resumes: this.phase, link, since: now, outdatedAt }, self.incarnation + 1)
     this.#announced = { ...(this.#announced ?? self), status: this.#hasEntered ? 'dead' : 'left' }
   }
 

@@ -246,7 +246,9 @@ export class Membership {
   /** Explains why this node stays out of a running fleet, if it does. */
   get obstacle(): string | undefined {
     const { keptOutBy } = this.#lifecycle
-    if (keptOutBy) return `this node stays off the ring, because ${describeLink(keptOutBy)}`
+    const { turnHolder } = this.#admission
+    const turn = turnHolder ? `. ${turnHolder} is unreachable too, and only one such node reports ready at a time` : ''
+    if (keptOutBy) return `this node stays off the ring, because ${describeLink(keptOutBy)}${turn}`
     const rejection = this.#core.isSearching ? this.#seeds.rejection : undefined
     return rejection && describeRejection(rejection)
   }

@@ -55,8 +55,14 @@ export class MessageBuilder {
   #conditions(): Partial<GossipEnvelope> | undefined {
     const { keptOutBy, founderId } = this.#core.lifecycle
     const { lacksCopies } = this.#core.writeOffs
-    if (!keptOutBy && !founderId && !lacksCopies) return undefined
-    return { ...(keptOutBy && { keptOutBy }), ...(founderId && { founderId }), ...(lacksCopies && { lacksCopies }) }
+    const { readyTurn } = this.#core
+    if (!keptOutBy && !readyTurn && !founderId && !lacksCopies) return undefined
+    return {
+      ...(keptOutBy && { keptOutBy }),
+      ...(readyTurn && { readyTurn }),
+      ...(founderId && { founderId }),
+      ...(lacksCopies && { lacksCopies }),
+    }
   }
 
   /** Builds the request that asks another node to probe a member. */

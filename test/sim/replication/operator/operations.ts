@@ -54,6 +54,15 @@ export const operations = {
     operator.rollOut(undefined, [name])
   },
 
+  'the rollout of a wrong peer port': (operator) => rollOutPeerUrl(operator, (name) => `http://${name}:7102`),
+
+  'the rollout of an address that does not respond': (operator) => {
+    const unplugged = operator.newName()
+    operator.start(unplugged, { seeds: [] })
+    operator.world.named(unplugged)?.end('silent')
+    rollOutPeerUrl(operator, () => urlOf(unplugged))
+  },
+
   'adding nodes whose addresses work only after readiness': (operator) => {
     const added = [operator.newName(), operator.newName(), operator.newName()]
     for (const name of added) {
@@ -69,10 +78,6 @@ export const operations = {
 
 /** The operations that break a rule, each with that rule. docs/internals/faults.md describes them. */
 export const knownFaults: Record<string, readonly [rule: string, operation: Operation]> = {
-  'the rollout of a wrong peer port': [
-    'the rollout stops at its second node',
-    wrongPeerUrl((name) => `http://${name}:7102`),
-  ],
   'a replaced machine returns after twelve minutes, and meets its replacement first': [
     'no deleted entry returns',
     returnOfReplacedMachine,
@@ -112,14 +117,12 @@ function requireSeedWarning(operator: Operator, names = operator.names): void {
   )
 }
 
-/** Returns an operation that rolls out a wrong peer URL, and then corrects it on the nodes that have got it. */
-function wrongPeerUrl(peerUrlOf: (name: string) => string): Operation {
-  return (operator) => {
-    const restarted = operator.rollOut((name) => ({ peerUrl: peerUrlOf(name) }))
-    operator.require(restarted.length <= 2, 'the rollout stops at its second node')
-    operator.checkEntries(operator.names.find((name) => !restarted.includes(name)))
-    operator.rollOut(undefined, operator.pick([restarted, restarted.toReversed()]))
-  }
+/** Rolls out a wrong peer URL, and then corrects it on the nodes that have got it. */
+function rollOutPeerUrl(operator: Operator, peerUrlOf: (name: string) => string): void {
+  const restarted = operator.rollOut((name) => ({ peerUrl: peerUrlOf(name) }))
+  operator.require(restarted.length <= 2, 'the rollout stops at its second node')
+  operator.checkEntries(operator.names.find((name) => !restarted.includes(name)))
+  operator.rollOut(undefined, operator.pick([restarted, restarted.toReversed()]))
 }
 
 function returnOfReplacedMachine(operator: Operator): void {

@@ -9,6 +9,9 @@ export const BrokenLinkList = Type.Array(
     url: Type.String({ description: 'The peer URL that the unreached node advertises.' }),
     reason: Type.Enum([...linkFailures]),
     waiting: Type.Optional(Type.String({ description: 'The node that stays off the ring because of this link.' })),
+    readyOffRingMs: Type.Optional(
+      Type.Integer({ minimum: 0, description: 'For how long that node has been off the ring, if it reports ready.' }),
+    ),
   }),
   { description: 'The live peers that this node cannot reach, and the links that keep a node off the ring.' },
 )

@@ -56,6 +56,8 @@ export interface GossipEnvelope {
   readonly heartbeat: number
   /** The link that keeps the sender off the ring, if there is one. See admission.ts. */
   readonly keptOutBy?: BrokenLink
+  /** The waiting node that may report ready although it is unreached, if the sender knows one. See admission.ts. */
+  readonly readyTurn?: string
   /** Present while the sender has only ever been on a ring of its own. See lifecycle.ts. */
   readonly founderId?: string
   /** Present while a replaced member is not written off, and the sender's entries lack copies. See write-offs.ts. */
@@ -89,6 +91,8 @@ export interface BrokenLink {
   readonly reason: LinkFailure
   /** The node that stays off the ring because of this link. In a message, that is always the sender. */
   readonly waiting?: string
+  /** For how long the waiting node has been off the ring. Present only if it reports ready although it is unreached. */
+  readonly readyOffRingMs?: number
 }
 
 /** The state of a process when it learned that another one has its name. See name-conflict.ts. */

@@ -113,6 +113,7 @@ function envelope(body: Plain, sender: Member | undefined): GossipEnvelope {
     from: sender !== undefined && isRecordOf(plain(body.from), sender) ? sender : member(body.from),
     heartbeat: count(body.heartbeat),
     ...(body.keptOutBy !== undefined && { keptOutBy: brokenLink(plain(body.keptOutBy)) }),
+    ...(body.readyTurn !== undefined && { readyTurn: text(body.readyTurn, nameCharsMax) }),
     ...(body.founderId !== undefined && { founderId: text(body.founderId, otherCharsMax) }),
     ...(body.lacksCopies === true && { lacksCopies: true }),
     ...(body.rival !== undefined && { rival: seniority(plain(body.rival)) }),
@@ -123,7 +124,13 @@ function envelope(body: Plain, sender: Member | undefined): GossipEnvelope {
 
 function brokenLink(link: Plain): BrokenLink {
   const [from, to] = [text(link.from, nameCharsMax), text(link.to, nameCharsMax)]
-  return { from, to, url: url(link.url), reason: linkFailure(link.reason) }
+  return {
+    from,
+    to,
+    url: url(link.url),
+    reason: linkFailure(link.reason),
+    ...(link.readyOffRingMs !== undefined && { readyOffRingMs: count(link.readyOffRingMs) }),
+  }
 }
 
 /** Reads an unknown reason as 'silent', so that a later version can add reasons. */
