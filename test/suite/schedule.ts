@@ -42,7 +42,7 @@ export const schedule: Schedule = {
     faults: ['long/faults'],
     overload: ['long/faults/overload'],
     'planted-bugs': ['planted-bugs'],
-    simulator: ['long/simulator', 'long/simulator-sdk'],
+    simulator: ['long/simulator', 'long/simulator-operator', 'long/simulator-sdk'],
     'old-releases': ['long/busy-key', 'long/placement', 'long/upgrade'],
     fleets: [
       'long/classic-exercise',
@@ -92,6 +92,7 @@ export const schedule: Schedule = {
   virtualTime: [
     'comparison/gate',
     'long/simulator',
+    'long/simulator-operator',
     'long/simulator-sdk',
     'node/leases',
     'node/membership',

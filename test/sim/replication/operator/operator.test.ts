@@ -1,12 +1,14 @@
-/** Runs each operation once. `SIM_SEED=1 SIM_COUNT=500 npm test -- sim/replication/operator` adds 500 drawn runs. */
+/** Runs the operations that depend on readiness. long/simulator-operator.long.ts runs all of them. */
 import { test } from 'tap'
-import { seedsFrom } from '../../plans.ts'
-import { knownFaults, operate, operations } from './operations.ts'
+import { operate, operations } from './operations.ts'
 import { Operator } from './operator.ts'
 
-for (const [name, operation] of Object.entries(operations))
+for (const name of [
+  'the rollout of a wrong peer port',
+  'adding nodes whose addresses work only after readiness',
+] as const)
   test(`the entries survive ${name}`, async (t) => {
-    const { breaches, steps } = operate(1, [operation])
+    const { breaches, steps } = operate(1, [operations[name]])
     t.strictSame(breaches, [], 'no rule is broken', { steps })
   })
 
@@ -18,14 +20,3 @@ test('nodes whose addresses work only after readiness form a fleet by themselves
   operator.awaitHealth()
   t.strictSame(operator.breaches, [])
 })
-
-for (const [name, [rule, operation]] of Object.entries(knownFaults))
-  test(`a known fault still shows: ${name}`, async (t) => {
-    t.equal(operate(1, [operation]).breaches[0], rule, 'if it is fixed, move it to the operations')
-  })
-
-for (const seed of seedsFrom(Number(process.env.SIM_SEED ?? 1), Number(process.env.SIM_COUNT ?? 0)))
-  test(`the entries survive the operations of seed ${seed}`, async (t) => {
-    const { breaches, steps } = operate(seed)
-    t.strictSame(breaches, [], 'no rule is broken', { steps })
-  })

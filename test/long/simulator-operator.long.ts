@@ -1,0 +1,28 @@
+/** Runs each of the simulated operator's tasks, the known faults, and drawn runs, which SEED and SIM_COUNT choose. */
+import { setFlagsFromString } from 'node:v8'
+import t, { test } from 'tap'
+import { seed } from '../seed.ts'
+import { seedsFrom } from '../sim/plans.ts'
+import { knownFaults, operate, operations } from '../sim/replication/operator/operations.ts'
+import { inliningFlags } from '../sim/replication/worker-pool.ts'
+
+const runs = Number(process.env.SIM_COUNT ?? 15)
+t.setTimeout(1_200_000 + runs * 30_000)
+for (const flag of inliningFlags) setFlagsFromString(flag)
+
+for (const [name, operation] of Object.entries(operations))
+  test(`the entries survive ${name}`, async (t) => {
+    const { breaches, steps } = operate(seed, [operation])
+    t.strictSame(breaches, [], `SEED=${seed}`, { steps })
+  })
+
+for (const [name, [rule, operation]] of Object.entries(knownFaults))
+  test(`a known fault still shows: ${name}`, async (t) => {
+    t.strictSame(operate(1, [operation]).breaches, [rule], 'if it is fixed, move it to the operations')
+  })
+
+for (const each of seedsFrom(seed, runs))
+  test(`the entries survive the drawn operations of SEED=${each}`, async (t) => {
+    const { breaches, steps } = operate(each)
+    t.strictSame(breaches, [], 'no rule is broken', { steps })
+  })
