@@ -29,4 +29,10 @@ export const intended: readonly Intended[] = [
     covers: ({ fault, failOpen, program }, figure) =>
       program === 'web page' && failOpen && fault !== 'no fault' && figure === 'client-1: bytes',
   },
+  {
+    name: 'simulated nodes run the real leave',
+    reason: 'Real nodes are unchanged. The simulator of 0.6.0 waits a fixed 200 ms instead, which shifts the restarts.',
+    covers: ({ fault }, figure, { release, build }) =>
+      fault === 'rolling restart' && figure === 'nodes: bytes' && build <= 1.25 * release,
+  },
 ]
