@@ -55,6 +55,8 @@ export interface UpgradeOptions {
   readonly upgradedEnv?: Readonly<Record<string, string>>
   /** Whether a node of the upgraded fleet restarts once more under the same load. */
   readonly restartsAgain?: boolean
+  /** Whether the upgraded fleet returns to the previous version, node by node and under the same load. */
+  readonly rollsBack?: boolean
 }
 
 /** Starts three nodes of a released version, and waits until they form a fleet. */
@@ -70,7 +72,7 @@ export function clientOptionsFor({ urls }: RollingFleet) {
 
 /** Upgrades a fleet node by node. It leaves the hash `hash:0:0` and the set `set:2:0` behind for further checks. */
 export async function checkUpgrade(t: Test, fleet: RollingFleet, upgrade: UpgradeOptions = {}): Promise<void> {
-  const { olderClients, plainClient, upgradedEnv, restartsAgain = false } = upgrade
+  const { olderClients, plainClient, upgradedEnv, restartsAgain = false, rollsBack = false } = upgrade
   const options = clientOptionsFor(fleet)
   await using previousClient = await (await releasedSdk(releases.previous)).connect(options)
   await using newClient = await Ringhold.connect(options)
@@ -149,6 +151,13 @@ export async function checkUpgrade(t: Test, fleet: RollingFleet, upgrade: Upgrad
         await checkHalfClosed(t, ports, index)
         await checkScripts(t, ports, index, await keyPerCoordinator(newClient, fleet, `script:${index}`))
       })
+    }
+    if (rollsBack) {
+      const program = await releasedNode(releases.previous)
+      for (const index of fleet.urls.keys()) {
+        await fleet.replace(index, { env, program })
+        await verify(`with ${index + 1} of 3 nodes rolled back`)
+      }
     }
     for (const client of [previousClient, newClient])
       t.strictSame(await client.getMany(['hash:0:0', 'set:2:0']), [{ a: 'b' }, new Set(['a'])])

@@ -36,6 +36,10 @@ for (const [version, release] of Object.entries({
   })
 }
 
+test('an upgrade is rolled back under load without a failed call or a lost write', { timeout }, async (t) => {
+  await checkUpgrade(t, await previousFleet(t), { rollsBack: true })
+})
+
 test('every released SDK works during a rolling upgrade under load that also adds a secret', { timeout }, async (t) => {
   const First = await releasedSdk(releases.first)
   const WithTags = await releasedSdk(releases.withTags)
