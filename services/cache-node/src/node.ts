@@ -564,6 +564,8 @@ export class CacheNode {
     this.#observer.viewChanged(view)
     this.scripts.sharing.viewChanged(view)
     this.pubsub.viewChanged(view)
+    // A new ring takes time to compute, which must pass before the engine reads the clock.
+    this.rings.update(view)
     this.replicator.viewChanged(view)
     this.replicator.run((moment) => this.#core.toReplication({ type: 'view' }, moment))
     const { ring } = this

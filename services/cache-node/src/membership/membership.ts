@@ -247,7 +247,9 @@ export class Membership {
   get obstacle(): string | undefined {
     const { keptOutBy } = this.#lifecycle
     const { turnHolder } = this.#admission
-    const turn = turnHolder ? `. ${turnHolder} is unreachable too, and only one such node reports ready at a time` : ''
+    const turn = turnHolder
+      ? `. ${turnHolder} is unreachable too, and only one such node reports ready at a time. If that lasts, stop or fix ${turnHolder}`
+      : ''
     if (keptOutBy) return `this node stays off the ring, because ${describeLink(keptOutBy)}${turn}`
     const rejection = this.#core.isSearching ? this.#seeds.rejection : undefined
     return rejection && describeRejection(rejection)
