@@ -830,7 +830,10 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a read serves an entry that a waiting invalidation covers',
-    caughtBy: { file: 'sim/sdk/waiting-invalidations.test', sign: /not ok .*reads miss the covered entries/ },
+    caughtBy: {
+      file: 'sim/sdk/waiting-invalidations.test',
+      sign: /# Subtest: reads miss the covered entries.*\s+not ok/,
+    },
     file: '#sdk/call/call.js',
     find: 'isCovered ? coveredMiss : reply',
     replace: 'reply',
