@@ -73,6 +73,8 @@ export const commandsRoute: FastifyPluginCallback<CommandsRouteOptions> = (app, 
     const now = () => performance.now()
     const record = handler.recordOf?.(request.socket)
     const mayWait = headers.prefer === 'wait=1'
+    if (!mayWait && headers.prefer !== undefined)
+      raw.appendHeader(headerNames.warning, 'the header "prefer" was ignored; it must be wait=1')
     const session = new Session({ handler, record, transport, loop, now, mayWait, commandsMax: batchCommandsMax })
     whenClosed(raw, () => session.disconnected())
     session.sendHello()
