@@ -120,6 +120,8 @@ async function checkOutage(t: Test, variants: readonly RingholdOptions[], begin:
 
 /** Checks that a call which cannot do without the fleet rejects. One that is not on a key first uses up its timeout. */
 async function checkStrict(t: Test, client: Ringhold, name: string): Promise<void> {
+  // A message that is sent to a frozen node fails as soon as the client gives up that connection.
+  await until(() => client.stats().pubsub.url === undefined, 'the pub/sub connection is closed')
   const [timeoutMs, sinceMs] = [300, performance.now()]
   const { call, healthy } = everyMethod[name] as MethodCase
   // A node's own address works while only the proxy is broken.
