@@ -63,7 +63,7 @@ export type Upgrade = (url: string, options: UpgradeOptions) => Promise<Upgraded
 
 /**
  * The async context in which this module was loaded. The client's polls and connections start in it, because a tracing
- * agent would otherwise add them for ever to the request that first used the client.
+ * agent would otherwise add them forever to the request that first used the client.
  */
 export const ownContext = new AsyncResource('RingholdClient')
 
