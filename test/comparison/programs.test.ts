@@ -1,5 +1,6 @@
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { Ringhold } from '@ringhold/sdk'
+import { sessionStore } from '@ringhold/sdk/session'
 import { test } from 'tap'
 import { freePorts } from '#support/free-ports.js'
 import { sharedFleet } from '../integration/in-process-fleet.ts'
@@ -37,6 +38,7 @@ test('the programs together call every method of the client and its handles', as
     const clients: Ringhold[] = []
     const stage: Stage<Ringhold> = {
       closedUrl: `http://127.0.0.1:${(await freePorts(1))[0]}`,
+      sessionStore,
       now: () => 0,
       sleep: () => nextIteration(),
       connect: (options) => {

@@ -1,4 +1,5 @@
 /** The programs of the comparison. They use only the public API, and together call every method of it. */
+import { promisify } from 'node:util'
 import type { Cache, Ringhold } from '@ringhold/sdk'
 import { type Client, type Program, patient, type Workload } from './workload.ts'
 
@@ -13,7 +14,10 @@ export const simulatedPrograms = {
   'idle client': idleClient,
 } satisfies Record<string, Program>
 
-export const programs = { ...simulatedPrograms, messages, listings } satisfies Record<string, Program<Ringhold>>
+export const programs = { ...simulatedPrograms, messages, listings, 'full memory': fullMemory } satisfies Record<
+  string,
+  Program<Ringhold>
+>
 
 const ttlMs = 600_000
 
@@ -83,6 +87,8 @@ async function catalog(work: Workload, editor: Client): Promise<void> {
   await editor.setMany(entriesOf([...items, ...rare], 2_000), { ...patient, ttlMs, tags: ['items'] })
   for (const [subject, reader] of Object.entries(readers))
     work.every(100, (_, draw) => work.call(subject, () => reader.get(`item:${draw(items.length)}`)))
+  const small = await work.connect({ nearCache: { bytesMax: 3_000 } })
+  work.every(500, () => work.call('tight near', () => small.get('item:1')))
   work.every(200, (index) => work.call('rare', () => readers['full near'].get(`rare:${index}`)))
   work.every(500, async (index) => {
     await work.call('near getMany', () => readers.near.getMany(items))
@@ -138,6 +144,16 @@ async function sessions(work: Workload, client: Client): Promise<void> {
   const schema = { '~standard': { version: 1, vendor: 'tests', validate: (value: unknown) => ({ value }) } } as const
   const profiles = client.cache('profiles', { schema })
   const limiter = client.limiter('logins', { limit: 5, periodMs: 86_400_000 })
+  const store = work.stage.sessionStore(await work.connect())
+  work.every(1_000, async (index) => {
+    const [id, session] = [`express:${index}`, { cookie: {}, text: textOf(2_000) }]
+    const call = (start: (end: (error?: unknown) => void) => void) =>
+      work.call('session store', () => done(promisify(start)()))
+    await call((end) => store.set(id, session, end))
+    await call((end) => store.get(id, end))
+    await call((end) => store.touch(id, session, end))
+    await call((end) => store.destroy(id, end))
+  })
   work.every(400, async (id) => {
     const key = `session:${id}`
     const cart = client.hash(`cart:${id}`, 'number')
@@ -228,7 +244,9 @@ async function lock(work: Workload, first: Client): Promise<void> {
  */
 async function bulkJob(work: Workload, client: Client): Promise<void> {
   work.isDetermined = true
-  await client.set('template', textOf(100), patient)
+  await client.set('template', Buffer.alloc(100), patient)
+  const kept = await client.get<Buffer>('template', patient)
+  work.count('kept result: bytes', kept?.buffer.byteLength)
   work.every(2_000, async (index) => {
     const keys = keysOf(`rows-${index}`, index === 1 ? 1_100 : 60)
     const entries = entriesOf(keys, index === 2 ? 30_000 : 50)
@@ -238,7 +256,7 @@ async function bulkJob(work: Workload, client: Client): Promise<void> {
     await work.call('deleteMany', () => client.deleteMany(keys))
   })
   work.every(4_000, async (index) => {
-    const keys = keysOf(`loaded-${index}`, 150)
+    const keys = keysOf(`loaded-${index}`, index === 0 ? 400 : 25)
     await work.call('getOrSetMany', () => client.getOrSetMany(keys, (missing) => work.load('rows', 20, missing)))
     await work.call('large value', () => client.set('export', textOf(500_000)))
     await work.call('large value', () => client.has('export'))
@@ -285,7 +303,13 @@ async function messages(work: Workload<Ringhold>, publisher: Ringhold): Promise<
     }
     await (await work.connect()).subscribe(to, receive, { ...patient, onGap })
   }
+  await publisher.subscribe(
+    'news',
+    () => work.stage.sleep(300).then(() => work.count('slow handler: unserved', -1)),
+    patient,
+  )
   work.every(100, async (index) => {
+    work.count('slow handler: unserved')
     work.count('messages: unserved', 2)
     await work.call('publish', () => publisher.publish('news', index))
     await work.stage.sleep(500)
@@ -324,6 +348,20 @@ async function listings(work: Workload<Ringhold>, client: Ringhold): Promise<voi
       work.call('clear', () => clearDraft(client.cache(`drafts-${index}`))),
       client.nodeUrl(node) && work.call('own copy', () => rows.getEntry('row:0', { node })),
     ])
+  })
+}
+
+/** Popular pages of several sizes compete for the nodes' memory with pages that are never read. */
+async function fullMemory(work: Workload<Ringhold>, client: Ringhold): Promise<void> {
+  work.hasBystander = false
+  work.every(100, async (index) => {
+    await work.call('unread pages', () => client.setMany(entriesOf(keysOf(`unread-${index}`, 10), 100_000)))
+    for (const bytes of [1_000, 100_000]) {
+      const subject = `popular page of ${bytes} bytes`
+      await work.call(subject, () =>
+        client.getOrSet(`${bytes}:${index % 5}`, () => work.load(subject, 0, textOf(bytes))),
+      )
+    }
   })
 }
 

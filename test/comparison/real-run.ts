@@ -14,8 +14,10 @@ import { type Figures, type Stage, victim, Workload } from './workload.ts'
 
 export async function runReal(build: string, row: Row): Promise<Figures> {
   const sdk: typeof import('@ringhold/sdk') = await import(pathToFileURL(join(build, 'sdk/dist/index.js')).href)
+  const { sessionStore } = await import(pathToFileURL(join(build, 'sdk/dist/adapters/session.js')).href)
+  const memory = row.program === 'full memory' && { memory: '16MiB' }
   const program = join(build, 'services/cache-node/dist/main.js')
-  const fleet = await Fleet.start({ size: 3, spare: 0, copies: row.copies, program })
+  const fleet = await Fleet.start({ size: 3, spare: 0, copies: row.copies, program, ...memory })
   const network = new ClientNetwork(row.roundTripMs)
   const clients: Ringhold[] = []
   const kill = () => fleet.running.map((node) => node.signal('SIGKILL'))
@@ -28,6 +30,7 @@ export async function runReal(build: string, row: Row): Promise<Figures> {
       closedUrl: `http://127.0.0.1:${(await freePorts(1))[0]}`,
       now: () => performance.now(),
       sleep,
+      sessionStore,
       connect: async (options) => {
         const client = new sdk.Ringhold({ nodes: Object.values(addressMap), addressMap, awakeUs: 0, ...options })
         clients.push(client)

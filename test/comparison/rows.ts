@@ -10,7 +10,7 @@ export const dimensions = {
   roundTripMs: [0.2, 3, 20, 200],
   path: ['direct', 'forwarded', 'POST'],
   failOpen: [false, true],
-  timeout: ['short', 'long'],
+  timeout: ['short', 'long', 'default'],
   copies: [2, 1],
 } as const
 
@@ -43,14 +43,17 @@ const keptRows = [
   'web page, no fault, 3 ms, POST, failOpen, long timeout, 2 copies',
   'lock, no fault, 3 ms, POST, no failOpen, long timeout, 1 copy',
   'messages, gap with resets, 3 ms, direct, no failOpen, long timeout, 2 copies',
+  'full memory, no fault, 0.2 ms, direct, no failOpen, long timeout, 2 copies',
   'listings, gap with resets, 3 ms, direct, no failOpen, long timeout, 2 copies',
 ]
 
-/** Every combination of the values. */
-export const allRows = Object.entries(dimensions).reduce<object[]>(
-  (rows, [name, values]) => rows.flatMap((row) => values.map((value) => ({ ...row, [name]: value }))),
-  [{}],
-) as Row[]
+/** Every combination of the values. Eviction depends on none of the conditions, so its program has only a kept row. */
+export const allRows = (
+  Object.entries(dimensions).reduce<object[]>(
+    (rows, [name, values]) => rows.flatMap((row) => values.map((value) => ({ ...row, [name]: value }))),
+    [{}],
+  ) as Row[]
+).filter((row) => row.program !== 'full memory' || keptRows.includes(nameOf(row)))
 
 /** Returns the rows of the gate, which have every pair of values that the simulator can run. */
 export function gateRows(): Row[] {
@@ -65,7 +68,11 @@ export function releaseRows(): Row[] {
   const combinationsOf = (row: Row) => {
     const [program, fault, distance, ...options] = valuesOf(row)
     const defaults = row.path === 'direct' && row.copies === 2 ? ['defaults'] : []
-    const values = [...options, ...defaults, ...(row.fault === 'no fault' ? [distance] : [])]
+    const values = [
+      ...options.filter((option) => option !== 'default timeout'),
+      ...defaults,
+      ...(row.fault === 'no fault' ? [distance] : []),
+    ]
     return [...pairsOf(row), ...values.map((value) => `${program}, ${fault}, ${value}`)]
   }
   const simulated = covering(allRows.filter(isSimulated), combinationsOf, gateRows())
@@ -92,7 +99,7 @@ export function clientOptionsOf({ path, failOpen, timeout, roundTripMs }: Row): 
     routing: path === 'forwarded' ? 'forwarded' : 'auto',
     transport: path === 'POST' ? 'post' : 'stream',
     failOpen,
-    timeoutMs: timeout === 'long' ? 10_000 : Math.max(500, 5 * roundTripMs),
+    timeoutMs: { short: Math.max(500, 5 * roundTripMs), long: 10_000, default: undefined }[timeout],
   }
 }
 

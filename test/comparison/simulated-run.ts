@@ -21,13 +21,14 @@ export async function runSimulated(build: string, row: Row, seed: number): Promi
   const { simulate }: typeof import('../sim/sdk/sdk-world.ts') = await load('sdk-world.js')
   const { TcpConnection }: typeof import('../sim/sdk/tcp.ts') = await load('tcp.js')
   const { ClientPort }: typeof import('../sim/sdk/client-port.ts') = await load('client-port.js')
+  const { sessionStore } = await load('../../../../sdk/dist/adapters/session.js')
   const latencyMs = oneWayOf(Math.min(row.roundTripMs, peerRoundTripMsMax))
   const restorers: (() => void)[] = []
   let figures: Figures = {}
   const { oracle } = await simulate({ seed, nodes: 3, copies: row.copies, latencyMs }, async (world) => {
     // The network between the nodes keeps the first plan, and the clients' connections read this one.
     Object.assign(world, { plan: { ...world.plan, latencyMs: oneWayOf(row.roundTripMs) } })
-    const work = new Workload(stageOf(world), clientOptionsOf(row))
+    const work = new Workload({ ...stageOf(world), sessionStore }, clientOptionsOf(row))
     // Each HTTP request, and each attempt to open a stream, has a simulated connection of its own.
     const requests = new Set<Tcp>()
     restorers.push(
@@ -53,7 +54,7 @@ export async function runSimulated(build: string, row: Row, seed: number): Promi
   return figures
 }
 
-function stageOf(world: SdkWorld): Stage {
+function stageOf(world: SdkWorld): Omit<Stage, 'sessionStore'> {
   return {
     closedUrl: 'http://no-node:7001',
     now: () => world.now,

@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import type { Cache, Ringhold, RingholdOptions } from '@ringhold/sdk'
+import type { sessionStore } from '@ringhold/sdk/session'
 import { streamOf } from '../sim/replication/streams.ts'
 
 /** The part of the public API that the simulator can run too. */
@@ -13,6 +14,8 @@ export type Client = Cache & Pick<Ringhold, 'cache' | 'ring' | 'stats' | 'close'
 export interface Stage<C extends Client = Client> {
   /** An address at which nothing listens. */
   readonly closedUrl: string
+  /** The build's own adapter. */
+  readonly sessionStore: typeof sessionStore
   now(): number
   sleep(ms: number): Promise<void>
   connect(options: Partial<RingholdOptions>): Promise<C>
