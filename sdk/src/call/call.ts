@@ -53,6 +53,7 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
   earlier: Timed | undefined = undefined
   later: Timed | undefined = undefined
   #token = -1
+  #leftMs = 0
   #hedge: Hedge | undefined = undefined
   #batch: KeyBatch | undefined = undefined
   /** Whether a key batch has failed to run this call, so that it is sent without one. */
@@ -78,6 +79,9 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
   /** The call's result, once it has succeeded. */
   get value(): R | undefined {
     return this.#value
+  }
+  get leftMs(): number {
+    return this.#leftMs
   }
   get carried(): Delivery[] {
     return [this]
@@ -137,6 +141,7 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
       return
     }
     inFlight.enter(this.bytes)
+    this.#leftMs = settings.timeoutMs
     deadlines.add(this, settings.timeoutMs, this.sentMs)
     if (signal !== undefined) this.#listen(signal)
     this.#sendFirst()
@@ -226,6 +231,12 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
   leaveBatch(avoidsBatches: boolean): void {
     this.#batch = undefined
     this.#avoidsBatches = avoidsBatches
+  }
+
+  protected updateLeftMs(nowMs: number): void {
+    const leftMs = nowMs - this.sentMs + this.parts.deadlines.leftMsOf(this, nowMs)
+    // Rounding to microseconds removes the error of the floating-point sums.
+    this.#leftMs = Math.round(1_000 * leftMs) / 1_000
   }
 
   protected submit({ connection }: Endpoint): void {

@@ -89,6 +89,7 @@ export abstract class Delivery<Parts extends DeliveryParts = DeliveryParts> impl
   }
 
   abstract readonly mayJoinBatch: boolean
+  abstract readonly leftMs: number
   /** The application's calls for which this delivery makes its attempts. */
   abstract readonly carried: readonly Delivery[]
   /** The delivery that makes the attempts for this one: itself, or its key batch. */
@@ -97,6 +98,8 @@ export abstract class Delivery<Parts extends DeliveryParts = DeliveryParts> impl
   abstract complete(outcome: Outcome): void
   /** Ends the delivery with an error. `refusedBy` is the node that has sent it, if it is permanent. */
   abstract end(error: unknown, refusedBy?: Endpoint): void
+  /** Derives `leftMs` from the deadline, which a stall of this process postpones. */
+  protected abstract updateLeftMs(nowMs: number): void
   protected abstract submit(endpoint: Endpoint): void
 
   get phase(): Phase {
@@ -116,9 +119,6 @@ export abstract class Delivery<Parts extends DeliveryParts = DeliveryParts> impl
   }
   get sentMs(): number {
     return this.#sentMs
-  }
-  get leftMs(): number {
-    return Math.max(0, this.#settings.timeoutMs - (this.#sentMs - this.#startedMs))
   }
   /** The node of the current attempt, or undefined between attempts. */
   get endpoint(): Endpoint | undefined {
@@ -156,6 +156,7 @@ export abstract class Delivery<Parts extends DeliveryParts = DeliveryParts> impl
   send(endpoint: Endpoint, isDirect = true, nowMs = this.#sentMs): void {
     if (!this.become('sent')) return
     this.#sentMs = nowMs
+    if (nowMs !== this.#startedMs) this.updateLeftMs(nowMs)
     if (nowMs - this.#startedMs >= renumberAfterMs && this.#sequence !== 0 && !this.isInDoubt) this.#takeSequence()
     this.#endpoint = endpoint
     this.#routes = this.parts.fleet.routes
@@ -165,6 +166,7 @@ export abstract class Delivery<Parts extends DeliveryParts = DeliveryParts> impl
   }
 
   withdraw(): boolean {
+    if (this.#sequence !== 0) this.updateLeftMs(this.parts.runtime.now())
     if (this.#queue === undefined || !this.#queue.holdsBack(this)) return false
     this.#endAttempt()
     void this.parts.recovery.sendInOrder(this)
@@ -229,6 +231,7 @@ export abstract class Delivery<Parts extends DeliveryParts = DeliveryParts> impl
   followSender(): void {
     this.#sentMs = this.sender.#sentMs
     this.#routes = this.sender.#routes
+    this.updateLeftMs(this.parts.runtime.now())
   }
 
   /** Starts the clock, and gives the delivery its place among the client's calls. */

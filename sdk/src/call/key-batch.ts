@@ -36,6 +36,8 @@ export class KeyBatch extends Delivery {
   readonly #members: readonly Call[]
   /** The number of members that have not ended. */
   #running: number
+  /** The members whose deadlines limit the latest attempt. */
+  #sent: Iterable<Call> = []
   #leftMs = 0
   #isEncoded = false
   #hasTimeouts = false
@@ -53,7 +55,7 @@ export class KeyBatch extends Delivery {
     for (const member of members) member.joinBatch(this)
   }
 
-  override get leftMs(): number {
+  get leftMs(): number {
     return this.#leftMs
   }
 
@@ -127,6 +129,11 @@ export class KeyBatch extends Delivery {
     this.#release(refusedBy)
   }
 
+  protected updateLeftMs(): void {
+    for (const member of this.#sent) member.followSender()
+    this.#leftMs = Math.min(...Array.from(this.#sent, ({ leftMs }) => leftMs))
+  }
+
   protected submit({ connection }: Endpoint): void {
     this.#encode()
     connection.submit(this)
@@ -142,7 +149,8 @@ export class KeyBatch extends Delivery {
     for (const member of running) member.followSender()
     const hasTime = ({ leftMs, settings }: Call) => leftMs >= leftShareMin * settings.timeoutMs
     const sent = new Set(this.#hasTimeouts && running.some(hasTime) ? running.filter(hasTime) : running)
-    this.#leftMs = Math.min(...Array.from(sent, ({ leftMs }) => leftMs))
+    this.#sent = sent
+    this.updateLeftMs()
     // A delete that is retried after its deadline keeps its place, because it would otherwise undo the later members.
     const isKept = (member: Call) => sent.has(member) || (member.isRetriedLate && !member.settings.signal?.aborted)
     this.command.value = encodeKeyBatch(this.#members.map((member) => (isKept(member) ? member.command : undefined)))

@@ -91,7 +91,10 @@ export class Recovery {
       return
     }
     call.moveTo('routing', decision.attempts)
-    const isFree = decision.isFree || call.settings.isUrgent || wasSentTooLate(call, failure.error)
+    // A call outlives the deadline of its attempt if this process has stalled, which is no fault of the node.
+    const hasOutlived =
+      failure.error.code === 'RINGHOLD_TIMEOUT' && this.#parts.runtime.now() - call.sentMs >= call.leftMs
+    const isFree = decision.isFree || call.settings.isUrgent || hasOutlived || wasSentTooLate(call, failure.error)
     const waited = (await (call.queue && scheduler.wait(call, call.queue))) ?? 'alone'
     if (waited === 'ended') return
     if (failure.error.code === 'RINGHOLD_WRONG_OWNER') counters.redirects++

@@ -12,14 +12,9 @@
  * towards a timeout, because the process could neither send nor receive during it.
  */
 import { AwakeClock } from '../membership/awake-clock.ts'
-import type { Runtime, Timer } from './timers.ts'
+import { type Runtime, stallMs, type Timer } from './timers.ts'
 
 const tickMs = 10
-/**
- * The longest event-loop delay, in milliseconds, that counts in full towards a call's timeout. Calls in a process that
- * is merely busy therefore still time out on schedule.
- */
-const stallMs = 250
 /** The average number of slow items that a tick reports. Under overload, reporting all would use up the client's CPU. */
 export const slowItemsPerTick = 500
 
@@ -93,6 +88,11 @@ export class Deadlines {
     timed.later = list
     last.later = timed
     list.earlier = timed
+  }
+
+  /** Returns the time that an item has left at `nowMs`. It cannot expire sooner than that in real time. */
+  leftMsOf({ dueMs }: Timed, nowMs: number): number {
+    return Math.max(0, dueMs - this.#clock.at(nowMs))
   }
 
   /** Cancels an item's deadline. It does nothing if the item has already expired or been removed. */

@@ -50,6 +50,26 @@ function activeMs(): number {
   }
 }
 
+/**
+ * The longest event-loop delay, in milliseconds, that counts in full towards a timeout. Calls in a process that is
+ * merely busy therefore still time out on schedule.
+ */
+export const stallMs = 250
+
+/**
+ * Runs a task after `ms` milliseconds, of which a stall counts for at most `stepMs`, and returns a function that
+ * cancels it. Unlike a call's deadline, it does not keep the process alive.
+ */
+export function afterAwakeMs(runtime: Runtime, ms: number, task: () => void, stepMs = stallMs): () => void {
+  let timer: Timer
+  const wait = (leftMs: number) => {
+    const next = leftMs > stepMs ? () => wait(leftMs - stepMs) : task
+    timer = runtime.setTimeout(next, Math.min(leftMs, stepMs)).unref()
+  }
+  wait(ms)
+  return () => runtime.clearTimeout(timer)
+}
+
 const resolved = Promise.resolve()
 
 /** Runs a task in a separate microtask. */
@@ -69,15 +89,15 @@ export class Waiters {
     this.#runtime = runtime
   }
 
-  /** Resolves at the next `notify()`, or after `ms` milliseconds at the latest. */
-  wait(ms?: number): Promise<void> {
+  /** Resolves at the next `notify()`, or after `ms` milliseconds at the latest. `stepMs` is as in `afterAwakeMs`. */
+  wait(ms?: number, stepMs = ms): Promise<void> {
     return new Promise((resolve) => {
       const wake = () => {
-        this.#runtime.clearTimeout(timer)
+        stopTimer?.()
         this.#wakes.delete(wake)
         resolve()
       }
-      const timer = ms === undefined ? undefined : this.#runtime.setTimeout(wake, ms).unref()
+      const stopTimer = ms === undefined ? undefined : afterAwakeMs(this.#runtime, ms, wake, stepMs)
       this.#wakes.add(wake)
     })
   }

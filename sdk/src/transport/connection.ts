@@ -26,7 +26,7 @@ import {
   type Topology,
 } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
-import { type Runtime, soon, systemRuntime, Waiters } from '../time/timers.ts'
+import { afterAwakeMs, type Runtime, soon, stallMs, systemRuntime, Waiters } from '../time/timers.ts'
 import type { Attempt, AttemptFailure, TransportOptions } from './attempt.ts'
 import { connectionFailure } from './attempt.ts'
 import { type Authenticator, Credentials, fleetHeadersOf, type NodeReply, replyErrorOf } from './credentials.ts'
@@ -390,7 +390,7 @@ class NodeConnection implements Connection {
   async #handshake(timeoutMs: number): Promise<AttemptFailure | undefined> {
     if (this.#usesStreams) {
       this.#streams.connect()
-      await this.#helloWaiters.wait(timeoutMs)
+      await this.#helloWaiters.wait(timeoutMs, stallMs)
       if (this.#hasHello) return undefined
       if (this.#usesStreams) return this.#handshakeFailure(timeoutErrorOf(timeoutMs))
     }
@@ -403,7 +403,10 @@ class NodeConnection implements Connection {
   /** Performs the handshake with an empty POST request, to which the node responds with only its hello frame. */
   async #handshakeByPost(timeoutMs: number): Promise<AttemptFailure | undefined> {
     const request = { method: 'POST', path: '/v1/commands', headers: { 'content-type': framesContentType } } as const
-    const exchanged = await this.#exchange(this.#controlPool, request, AbortSignal.timeout(timeoutMs))
+    const timeout = new AbortController()
+    const stopTimer = afterAwakeMs(this.#runtime, timeoutMs, () => timeout.abort())
+    const exchanged = await this.#exchange(this.#controlPool, request, timeout.signal)
+    stopTimer()
     if (exchanged.type === 'aborted') return this.#handshakeFailure(timeoutErrorOf(timeoutMs))
     if (exchanged.type === 'lost') return this.#handshakeFailure(exchanged.error)
     if (exchanged.type !== 'answered') return exchanged

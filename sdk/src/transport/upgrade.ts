@@ -5,7 +5,7 @@ import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:h
 import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
 import { errorOf, type RingholdError, upgradeProtocol } from '../protocol/index.ts'
-import { systemRuntime } from '../time/timers.ts'
+import { afterAwakeMs, stallMs, systemRuntime } from '../time/timers.ts'
 import {
   builtinClientOf,
   canReuseReadBuffer,
@@ -43,6 +43,8 @@ export type Upgraded =
 
 export interface UpgradeOptions {
   readonly connectTimeoutMs: number
+  /** The most that a stall of this process counts towards `connectTimeoutMs`. Default: all of it. */
+  readonly stallMs?: number
   readonly signal: AbortSignal
   /** The request path, below any path prefix of the URL. Default: `/v1/stream`, the endpoint for clients. */
   readonly path?: string
@@ -98,7 +100,8 @@ export async function upgradeWith(
   options: UpgradeOptions,
   open: Upgrade = upgrade,
 ): Promise<Upgraded> {
-  const start = (headers: TokenHeaders) => ownContext.runInAsyncScope(open, undefined, url, { ...options, headers })
+  const start = (headers: TokenHeaders) =>
+    ownContext.runInAsyncScope(open, undefined, url, { ...options, headers, stallMs })
   const upgraded = await authenticatedUpgrade(credentials, start)
   if (upgraded.type === 'upgraded') {
     // The socket's events lead to the application's callbacks, which keep the caller's context.
@@ -160,13 +163,10 @@ export function upgrade(url: string, options: UpgradeOptions): Promise<Upgraded>
         request.end()
       })
     })
-    const timer = systemRuntime.setTimeout(
-      () => request.destroy(new ConnectTimeout(connectTimeoutMs)),
-      connectTimeoutMs,
-    )
-    timer.unref()
+    const giveUp = () => request.destroy(new ConnectTimeout(connectTimeoutMs))
+    const stopTimer = afterAwakeMs(systemRuntime, connectTimeoutMs, giveUp, options.stallMs ?? connectTimeoutMs)
     const settle = (result: Upgraded) => {
-      systemRuntime.clearTimeout(timer)
+      stopTimer()
       resolve(result)
     }
     request.on('upgrade', (response, socket, head) => {
