@@ -69,8 +69,15 @@ export interface CacheOptions {
 /** The options of a call, with defaults applied. */
 export interface CallSettings {
   readonly timeoutMs: number
+  /** Whether the application has set no `timeoutMs`. Only then does the wait behind a burst not count towards it. */
+  readonly hasDefaultTimeout?: boolean | undefined
   readonly signal: AbortSignal | undefined
   readonly failOpen: boolean
+  /**
+   * What the command does at the in-flight limit. A later step of a load 'waits' even without a burst, and the renewal
+   * of a lease 'bypasses' the limit. The loads that the limit has admitted bound the number of both.
+   */
+  readonly admission?: 'waits' | 'bypasses'
   /** Whether the call ends at once in a known outage, because its caller can do without it. Default: `failOpen`. */
   readonly isOptional?: boolean
   /**
@@ -128,7 +135,12 @@ export function givenSettings(options: CallOptions, defaults: CallSettings): Cal
   if (timeoutMs !== defaults.timeoutMs) checkTimeoutMs(timeoutMs)
   checkFailOpen(failOpen)
   if (signal !== undefined && !(signal instanceof AbortSignal)) throw badOption('`signal` must be an AbortSignal')
-  return { timeoutMs, failOpen, signal }
+  return {
+    timeoutMs,
+    hasDefaultTimeout: defaults.hasDefaultTimeout && options.timeoutMs === undefined,
+    failOpen,
+    signal,
+  }
 }
 
 /**
@@ -140,6 +152,7 @@ export function entrySettingsOf({ timeoutMs, signal, failOpen }: CallOptions, ca
   const signals = [call.signal, signal].filter((each) => each instanceof AbortSignal)
   return {
     timeoutMs: isTimeoutMs(timeoutMs) ? timeoutMs : call.timeoutMs,
+    hasDefaultTimeout: call.hasDefaultTimeout && !isTimeoutMs(timeoutMs),
     signal: signals.length > 1 ? AbortSignal.any(signals) : signals[0],
     failOpen: typeof failOpen === 'boolean' ? failOpen : call.failOpen,
   }
@@ -164,7 +177,7 @@ export function checkCountOptions(options: unknown): void {
  */
 export function cacheSettingsOf(
   options: CacheOptions,
-  client: Pick<CacheSettings, 'timeoutMs' | 'failOpen' | 'codec'>,
+  client: Pick<CacheSettings, 'timeoutMs' | 'hasDefaultTimeout' | 'failOpen' | 'codec'>,
 ): CacheSettings {
   checkNames(options, cacheNames, 'a cache')
   const { timeoutMs = client.timeoutMs, failOpen = client.failOpen, codec = client.codec, ttlMs } = options
@@ -172,7 +185,8 @@ export function cacheSettingsOf(
   checkCodec(codec)
   checkFailOpen(failOpen)
   if (ttlMs !== undefined) checkTtlMs(ttlMs, Date.now)
-  return { timeoutMs, failOpen, ttlMs, codec, signal: undefined }
+  const hasDefaultTimeout = client.hasDefaultTimeout && options.timeoutMs === undefined
+  return { timeoutMs, hasDefaultTimeout, failOpen, ttlMs, codec, signal: undefined }
 }
 
 /**

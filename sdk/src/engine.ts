@@ -4,6 +4,7 @@
  */
 import { availableParallelism } from 'node:os'
 import { Backlog } from './call/backlog.ts'
+import { Bursts } from './call/bursts.ts'
 import { Call, type CallParts } from './call/call.ts'
 import { DelayedCalls, settingsAfterWait } from './call/delayed-calls.ts'
 import { Hedging } from './call/hedging.ts'
@@ -115,7 +116,8 @@ export class Engine implements CallParts {
   readonly deadlines: Deadlines
   readonly hedging: Hedging
   readonly scheduler: KeyScheduler = new KeyScheduler(this, (members) => new KeyBatch(this, members as Call[]))
-  readonly backlog = new Backlog()
+  readonly backlog: Backlog
+  readonly bursts: Bursts
   readonly budget = new RetryBudget()
   readonly counters = { requests: 0, retries: 0, redirects: 0, timeouts: 0, failures: 0, hedgedReads: 0, hedgeWins: 0 }
   readonly lateDeletes: LateDeletes
@@ -194,7 +196,11 @@ export class Engine implements CallParts {
       refresher: this.refresher,
       warn: (code, message) => this.events.warn(code, message),
     })
-    this.inFlight = new InFlightLimit(runtime, inFlightMax, inFlightBytesMax)
+    this.inFlight = new InFlightLimit(runtime, inFlightMax, inFlightBytesMax, settings.explicitLimits)
+    this.backlog = new Backlog(this)
+    const { inFlight, backlog, deadlines } = this
+    const unfinished = () => ({ calls: inFlight.calls + backlog.calls, bytes: inFlight.bytes + backlog.bytes })
+    this.bursts = new Bursts({ runtime, deadlines, timeoutMs: settings.timeoutMs, unfinished })
     this.hedging = new Hedging(this, settings.hedgeAfterMs)
     const awakeMs = availableParallelism() > 1 ? awakeUs / 1_000 : 0
     this.busyWait = new BusyWait({ awakeMs, inFlight: this.inFlight, runtime })
@@ -300,7 +306,7 @@ export class Engine implements CallParts {
 
   #run<C extends Command, R>(command: C, settings: CallSettings, decoder: ResultDecoder<C, R>): Promise<R> {
     return new Promise((resolve, reject) => {
-      new Call(this, command, decoder.read).begin(settings, resolve, (error) => {
+      const call = new Call(this, command, settings, decoder.read, resolve, (error) => {
         const isKeyBusy = error instanceof RingholdError && error.facts.keyBusy
         const answer = (isKeyBusy ? decoder.whenKeyBusy : undefined) ?? decoder.whenUnreachable
         const settle = () => {
@@ -315,6 +321,7 @@ export class Engine implements CallParts {
         if (nextIteration === undefined) settle()
         else void nextIteration.then(settle)
       })
+      this.backlog.submit(call)
     })
   }
 
@@ -408,6 +415,7 @@ export class Engine implements CallParts {
     this.routing.stop()
     this.lateDeletes.giveUp()
     for (const feature of this.#features) feature.close()
+    this.backlog.destroy()
     this.deadlines.expireAll()
     this.wholeCalls.stopWaiting()
     await this.fleet.destroy()
@@ -428,7 +436,7 @@ export class Engine implements CallParts {
   runAhead(command: Command, settings: CallSettings, read: (outcome: Outcome) => unknown): Promise<unknown> {
     const timeoutMs = Math.max(settings.timeoutMs, this.settings.timeoutMs)
     const own = { ...settings, timeoutMs, signal: undefined, skipsQueue: true }
-    return new Promise((resolve) => new Call(this, command, read).begin(own, resolve, resolve, true))
+    return new Promise((resolve) => new Call(this, command, own, read, resolve, resolve).begin(undefined))
   }
 
   async #drain(timeoutMs: number): Promise<void> {

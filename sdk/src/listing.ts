@@ -10,6 +10,8 @@ import { storedPrefixesOf } from './commands.ts'
 import type { Engine } from './engine.ts'
 import { badOption } from './protocol/bad-option.ts'
 import type { RingholdError } from './protocol/index.ts'
+import { untilAborted, untilDeadline } from './time/aborts.ts'
+import { stallMs } from './time/timers.ts'
 import { type CommandTrace, tracedHttp, traceFailedOpen } from './tracing/channels.ts'
 
 /** The options of `keys`, `entries`, `count` and `clear`. */
@@ -115,22 +117,47 @@ function pathOf({ cache }: ListingContext, what: string, query: Readonly<Record<
 function send(
   { engine, cache }: ListingContext,
   { prefix, ...subject }: Pick<CommandTrace, 'command' | 'tags'> & Pick<ListOptions, 'prefix'>,
-  { method, paths, settings }: Pick<AnyNodeRequest, 'method' | 'settings'> & { readonly paths: readonly string[] },
+  {
+    method,
+    paths,
+    settings: given,
+  }: Pick<AnyNodeRequest, 'method' | 'settings'> & { readonly paths: readonly string[] },
 ): Promise<unknown> {
   const trace = { ...subject, cache, keys: [], ...(prefix !== undefined && { prefix }) }
   const lastCall = engine.counters.requests
+  const { tags } = subject
+  const bursts = engine.backlog.whenWritten('bursts', cache, tags)
+  // A listing does not wait for multi-key calls, so that it can watch their progress.
+  const multiKeyCalls = method === 'GET' ? undefined : engine.backlog.whenWritten('multi-key calls', cache, tags)
   return tracedHttp(trace, async (headers) => {
     try {
+      if (multiKeyCalls !== undefined) await untilAborted(multiKeyCalls, given.signal)
+      const settings = bursts === undefined ? given : await settingsAfter(engine, bursts, given)
       let body: unknown
       for (const path of paths) body = await sendToAnyNode(engine, { method, cache, path, headers, settings })
       return body
     } catch (error) {
-      engine.failOpen(error, undefined, { ack: 'all', failOpen: settings.failOpen })
+      engine.failOpen(error, undefined, { ack: 'all', failOpen: given.failOpen })
       traceFailedOpen(trace, error as RingholdError)
-      if (subject.tags === undefined) return undefined
-      if (engine.inFlight.calls > 0) engine.scheduler.deleteAfterSets(cache, subject.tags, lastCall)
-      engine.lateDeletes.addTags(cache, subject.tags)
+      if (tags === undefined) return undefined
+      if (engine.inFlight.calls > 0) engine.scheduler.deleteAfterSets(cache, tags, lastCall)
+      engine.lateDeletes.addTags(cache, tags)
+      // The writes that are still waiting would follow that retry.
+      void bursts?.then(() => engine.lateDeletes.addTags(cache, tags))
       return undefined
     }
   })
+}
+
+/** Waits for the writes of earlier bursts, and returns the settings for the rest of the call. */
+async function settingsAfter(engine: Engine, bursts: Promise<unknown>, settings: CallSettings): Promise<CallSettings> {
+  const { timeoutMs, signal } = settings
+  if (settings.hasDefaultTimeout) return untilAborted(bursts, signal).then(() => settings)
+  const sinceMs = engine.runtime.now()
+  const detail = `the call waited ${timeoutMs} ms for the earlier writes of a burst`
+  await untilDeadline(engine, bursts, { timeoutMs, signal, detail, executed: 'no' })
+  return {
+    ...settings,
+    timeoutMs: Math.max(Math.min(timeoutMs, stallMs), Math.ceil(timeoutMs - (engine.runtime.now() - sinceMs))),
+  }
 }

@@ -38,7 +38,7 @@ export interface RingholdOptions {
   readonly routing?: Routing | 'auto' | undefined
   /**
    * Milliseconds until a call rejects with RINGHOLD_TIMEOUT, including retries. If the event loop stalls, at most 250
-   * ms of the stall count. Default: 2,000.
+   * ms of the stall count. Default: 2,000, which does not count the wait behind a burst that the nodes are answering.
    */
   readonly timeoutMs?: number | undefined
   /**
@@ -79,12 +79,13 @@ export interface RingholdOptions {
   readonly connectionsMax?: number | undefined
   /**
    * The maximum number of calls in flight; each key of a multi-key call counts. Further calls reject with
-   * RINGHOLD_QUEUE_FULL. Default: 10,000.
+   * RINGHOLD_QUEUE_FULL. Default: 10,000, beyond which the calls of a burst wait.
    */
   readonly inFlightMax?: number | undefined
   /**
    * The maximum total bytes of the values being sent. A string or JSON value of up to 1,024 characters counts as one
-   * byte per character. Further calls reject with RINGHOLD_QUEUE_FULL. Default: 67,108,864 (64 MiB).
+   * byte per character. Further calls reject with RINGHOLD_QUEUE_FULL. Default: 67,108,864 (64 MiB), beyond which the
+   * calls of a burst wait.
    */
   readonly inFlightBytesMax?: number | undefined
   /**
@@ -130,6 +131,7 @@ export interface Settings {
   readonly addressMap: AddressMap
   readonly routing: Routing | 'auto'
   readonly timeoutMs: number
+  readonly hasDefaultTimeout: boolean
   readonly hedgeAfterMs: number
   readonly connectTimeoutMs: number
   readonly checkIntervalMs: number
@@ -140,6 +142,8 @@ export interface Settings {
   readonly connectionsMax: number
   readonly inFlightMax: number
   readonly inFlightBytesMax: number
+  /** Which of the two in-flight limits the application has set. */
+  readonly explicitLimits: { readonly calls: boolean; readonly bytes: boolean }
   readonly awakeUs: number
   readonly clientName: string | undefined
   readonly valueBytesMax: number
@@ -224,6 +228,7 @@ export function settingsOf(options: RingholdOptions): Settings {
     addressMap,
     routing,
     timeoutMs: numberOf(options, 'timeoutMs'),
+    hasDefaultTimeout: options.timeoutMs === undefined,
     hedgeAfterMs: numberOf(options, 'hedgeAfterMs'),
     connectTimeoutMs: numberOf(options, 'connectTimeoutMs'),
     checkIntervalMs: numberOf(options, 'checkIntervalMs'),
@@ -233,6 +238,7 @@ export function settingsOf(options: RingholdOptions): Settings {
     connectionsMax: numberOf(options, 'connectionsMax'),
     inFlightMax: numberOf(options, 'inFlightMax'),
     inFlightBytesMax: numberOf(options, 'inFlightBytesMax'),
+    explicitLimits: { calls: options.inFlightMax !== undefined, bytes: options.inFlightBytesMax !== undefined },
     awakeUs: numberOf(options, 'awakeUs'),
     valueBytesMax: numberOf(options, 'valueBytesMax'),
     failOpen,

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import fc from 'fast-check'
 import { test } from 'tap'
 import { RateLimits } from '#node/auth/principal.js'
-import { multiKeyInFlightMax } from '#sdk/call/multi-key-call.js'
+import { jobInFlightMax } from '#sdk/call/backlog.js'
 import { type Cache, RingholdError } from '#sdk/index.js'
 import { patienceMs } from '#support/until.js'
 import { Ringhold } from './client.ts'
@@ -89,7 +89,7 @@ test('the order of commands on a real node', async (t) => {
       `a call does not overtake a key that waits for its turn in a large batch (${transport})`,
       async (t) => {
         const cache = client.cache(`large-${transport}`)
-        const many = Array.from({ length: multiKeyInFlightMax + 3 }, (_, at) => `key-${at}`)
+        const many = Array.from({ length: jobInFlightMax + 3 }, (_, at) => `key-${at}`)
         const [read, set, deleted] = many.slice(-3) as [string, string, string]
         const [, value] = await Promise.all([
           cache.setMany(many.map((key) => [key, 'first'])),

@@ -1,76 +1,355 @@
 /**
- * Tracks the commands of multi-key calls (jobs) that have not started yet because of the in-flight limits. Before a
- * later command on the same key starts, the waiting one is started, so that the two stay in order.
+ * The backlog admits a client's commands to its in-flight limit, and holds those that wait: the excess of a burst
+ * (bursts.ts), and the later keys of a multi-key call. Each job has its own queue, of which a window is in flight.
+ *
+ *       submit ─┬─► begin ◄──── there is capacity, or a later command on its key begins
+ *               ├─► wait ─┤
+ *               └─► refuse ◄─── it is aborted, its explicit timeout passes, or its node is silent
+ *
+ * A waiting call has not begun, so the rest of the client does not know it, and its default timeout has not started.
  */
-import type { Command } from '../protocol/index.ts'
+import type { CallSettings } from '../call-options.ts'
+import { type Command, RingholdError, typedOf, unpackTags } from '../protocol/index.ts'
+import { offAbort, onAbort } from '../time/aborts.ts'
+import { Alarm, Deadlines } from '../time/deadlines.ts'
+import { soon } from '../time/timers.ts'
+import { type Bursts, burstBytesMin, burstCallsMin, type Job } from './bursts.ts'
+import type { Call, CallParts } from './call.ts'
 import { isWrite, keyIdOf } from './key-order.ts'
+import type { WholeCalls } from './whole-calls.ts'
 
-/** A command of a multi-key call that has not started yet because of the in-flight limits. */
-export interface WaitingCommand {
-  readonly command: Command
-  /** Starts the command now, regardless of the in-flight limits. Does nothing if it has been started already. */
-  start(): void
+/** The most calls of bursts that wait, and the bytes of their values. The keys of multi-key calls do not count. */
+export const backlogCallsMax = 1_000_000
+export const backlogBytesMax = 1_073_741_824
+/** The window of a job that has a queue. It is small, so that the client's other calls stay fast. */
+export const jobInFlightMax = burstCallsMin
+const jobInFlightBytesMax = burstBytesMin
+/**
+ * A queue is given up after this many default timeouts without any answer. It is more than one, so that healthy nodes
+ * get their commands after those of a silent node have timed out.
+ */
+const silentTimeouts = 1.5
+
+export interface BacklogParts extends CallParts {
+  readonly bursts: Bursts
+  readonly wholeCalls: WholeCalls
+  readonly settings: { readonly timeoutMs: number }
 }
 
-export interface WaitingJob {
-  unstarted(): readonly WaitingCommand[]
+interface Waiting {
+  readonly call: Call
+  /** The queue that holds the call, or undefined once it has left. */
+  queue: Queue | undefined
+  /** The call that was waiting on the same key when this one came, and whether it or one before it writes. */
+  prior: Waiting | undefined
+  readonly followsWrite: boolean
+  alarm: Alarm | undefined
+  onAbort: (() => void) | undefined
+}
+
+/** A job's waiting calls. It lasts until the job's last call has ended. */
+class Queue {
+  readonly job: Job
+  readonly calls: (Waiting | undefined)[] = []
+  next = 0
+  length = 0
+  alarm: Alarm | undefined
+  /** The caches and tags that the job writes, among the calls before `indexed`. */
+  written: Set<string> | undefined
+  indexed = 0
+  readonly onEnd: (() => void)[] = []
+
+  constructor(job: Job) {
+    this.job = job
+  }
 }
 
 export class Backlog {
-  /** Number of jobs that have commands waiting. */
-  size = 0
-  /** The jobs whose commands are not in `#byKey` yet. A job is indexed only when another call has to search it. */
-  readonly #unindexed = new Set<WaitingJob>()
-  /** For each job that is indexed in `#byKey`, the IDs of the keys under which it appears there. */
-  readonly #indexed = new Map<WaitingJob, readonly string[]>()
-  /** The waiting commands of each key, with the oldest job first. */
-  readonly #byKey = new Map<string, Map<WaitingJob, WaitingCommand[]>>()
+  /** The waiting calls that count towards the backlog's limits. */
+  calls = 0
+  bytes = 0
+  readonly #parts: BacklogParts
+  /** The backlog's own deadlines, so that waiting calls do not crowd out those that may need a hedge. */
+  readonly #deadlines: Deadlines
+  readonly #queues = new Map<Job, Queue>()
+  /** The last waiting call on each key. Caches share it, because beginning a call early does no harm. */
+  readonly #lastByKey = new Map<string, Waiting>()
+  /** The queues whose calls have ended since the last refill, or undefined if none is scheduled. */
+  #due: Set<Queue> | undefined
+  #answeredMs = Number.NEGATIVE_INFINITY
+  /** For each silent node, the number of the client's last call when its waiting calls were given up. */
+  readonly #givenUpAt = new Map<string | undefined, number>()
 
-  add(job: WaitingJob): void {
-    if (!this.#indexed.has(job)) this.#unindexed.add(job)
-    this.size = this.#indexed.size + this.#unindexed.size
+  constructor(parts: BacklogParts) {
+    this.#parts = parts
+    this.#deadlines = new Deadlines(parts.runtime)
   }
 
-  delete(job: WaitingJob): void {
-    if (this.size === 0) return
-    for (const id of this.#indexed.get(job) ?? []) {
-      const jobs = this.#byKey.get(id)
-      if (jobs?.delete(job) && jobs.size === 0) this.#byKey.delete(id)
-    }
-    this.#indexed.delete(job)
-    this.#unindexed.delete(job)
-    this.size = this.#indexed.size + this.#unindexed.size
+  get isEmpty(): boolean {
+    return this.#queues.size === 0
+  }
+
+  /** Begins a single call, lets it wait, or refuses it. */
+  submit(call: Call): void {
+    const { inFlight, bursts } = this.#parts
+    const { bytes, settings } = call
+    if (inFlight.calls === 0 && this.isEmpty) return void call.begin(undefined)
+    const job = bursts.count(bytes)
+    if (this.#mayBegin(call, job)) return void this.#begin(call, job)
+    const isFixed = inFlight.exceedsExplicit(this.calls + 1, bytes && this.bytes + bytes)
+    const isFull = this.calls >= backlogCallsMax || this.bytes + bytes > backlogBytesMax
+    if (!isFixed && !isFull && (bursts.isBursting || settings.admission === 'waits'))
+      return void this.#wait(call, job, this.#parts.settings.timeoutMs * silentTimeouts)
+    bursts.refused()
+    this.#refuse(call, inFlight.refusal(this), this.#lastOn(call))
+  }
+
+  /** Begins a key of a multi-key call, or lets it wait. `settings` are those of the whole call. */
+  submitKey(call: Call, job: Job, { timeoutMs, hasDefaultTimeout }: CallSettings): void {
+    this.#parts.bursts.count(call.bytes)
+    if (call.settings.signal?.aborted || (fitsWindow(call, job) && this.#mayBegin(call, job))) this.#begin(call, job)
+    else this.#wait(call, job, hasDefaultTimeout ? timeoutMs * silentTimeouts : timeoutMs, timeoutMs)
+  }
+
+  /** Records that a call has left the in-flight limit. Its successors begin after the replies that came with it. */
+  ended({ job }: Call, isAnswered: boolean): void {
+    if (isAnswered) this.#answeredMs = this.#deadlines.tickedMs
+    this.#refillSoon(job && this.#queues.get(job))
+  }
+
+  /** Gives up the waiting calls that would only repeat the timeout of a burst's call: at its node, or at the rate limit. */
+  timedOut(call: Call, cause: RingholdError): void {
+    const { fleet, counters } = this.#parts
+    const isRateLimited = cause.code === 'RINGHOLD_QUOTA_EXCEEDED'
+    if (!call.settings.hasDefaultTimeout || !(call.job?.parent ?? call.job)?.isBurst) return
+    if (!isRateLimited && cause.facts.node === undefined) return
+    const node = isRateLimited ? undefined : call.firstOwner
+    if (call.number <= (this.#givenUpAt.get(node) ?? 0)) return
+    this.#givenUpAt.set(node, counters.requests)
+    const error = unsentErrorOf(cause, `${node ?? 'the fleet'} left an earlier one unanswered`)
+    const isAffected = ({ command, settings }: Call) =>
+      settings.hasDefaultTimeout === true && (node === undefined || fleet.ownerOf(command.key) === node)
+    for (const job of this.#queues.keys()) this.giveUp(job, error, isAffected)
+  }
+
+  /** Fails a job's waiting calls, or some of them. */
+  giveUp(job: Job, error: unknown, isAffected: (call: Call) => boolean = () => true): void {
+    for (const waiting of this.#queues.get(job)?.calls ?? [])
+      if (waiting?.queue !== undefined && isAffected(waiting.call)) this.#fail(waiting, error)
+  }
+
+  destroy(): void {
+    for (const job of this.#queues.keys()) this.giveUp(job, new RingholdError('RINGHOLD_CLOSED', { executed: 'no' }))
   }
 
   /**
-   * Starts the commands on the same key that are still waiting in earlier jobs, so that they take effect before
-   * `command`. `own` is the job that `command` belongs to, if any.
+   * Returns a promise for the end of the bursts, or of the multi-key calls, that have had to wait and write to a cache.
+   * With `tags`, only the writes of those count. Returns undefined if there are none.
    */
-  startBefore(command: Command, own?: WaitingJob): void {
-    if (this.size === 0 || command.type === 'lease') return
-    if (this.size === 1 && own !== undefined && this.#unindexed.has(own)) return
-    for (const job of this.#unindexed) this.#index(job)
-    const jobs = this.#byKey.get(keyIdOf(command))
-    for (const [job, waiting] of jobs ?? []) {
-      if (job === own) return
-      const other = (waiting[0] as WaitingCommand).command
-      if (other.type === 'lease' || !(isWrite(other) || isWrite(command))) continue
-      jobs?.delete(job)
-      if (jobs?.size === 0) this.#byKey.delete(keyIdOf(command))
-      for (const { start } of waiting) start()
+  whenWritten(of: 'bursts' | 'multi-key calls', cache: string, tags?: readonly string[]): Promise<unknown> | undefined {
+    if (this.isEmpty) return undefined
+    const ids = tags?.map((key) => keyIdOf({ cache, key })) ?? [cache]
+    const ends = [...this.#queues.values()]
+      .filter(({ job }) => (job.parent === undefined) === (of === 'bursts'))
+      .filter((queue) => ids.some((id) => this.#writtenBy(queue).has(id)))
+      .map(({ onEnd }) => new Promise<void>((resolve) => onEnd.push(resolve)))
+    return ends.length === 0 ? undefined : Promise.all(ends)
+  }
+
+  #writtenBy(queue: Queue): ReadonlySet<string> {
+    if (queue.written === undefined) {
+      queue.written = new Set()
+      if (queue.job.inFlight > 0)
+        for (const call of this.#parts.scheduler.all())
+          if ((call as Call).job === queue.job) addWritten(queue.written, call.command)
+    }
+    for (; queue.indexed < queue.calls.length; queue.indexed++)
+      addWritten(queue.written, queue.calls[queue.indexed]?.call.command)
+    return queue.written
+  }
+
+  /** Returns whether a new call may begin now. Beside a burst, small jobs have a second in-flight limit to themselves. */
+  #mayBegin({ bytes, settings }: Call, job: Job): boolean {
+    const { inFlight, bursts } = this.#parts
+    const isFirst = this.isEmpty || !this.#queues.get(job)?.length
+    if (isFirst && inFlight.hasCapacityFor(bytes)) return true
+    if (settings.isUrgent || settings.admission === 'bypasses' || settings.signal?.aborted) return true
+    return isFirst && bursts.isBursting && !(job.parent ?? job).isBurst && inFlight.hasReserveFor(bytes)
+  }
+
+  #lastOn({ command }: Call): Waiting | undefined {
+    return this.#lastByKey.size === 0 || command.type === 'lease' ? undefined : this.#lastByKey.get(command.key)
+  }
+
+  #begin(call: Call, job: Job): void {
+    this.#beginBefore(call, this.#lastOn(call))
+    call.begin(job)
+  }
+
+  /** Begins the calls that wait on a call's key, up to `last`, whatever the limits. Reads need no order among them. */
+  #beginBefore({ command }: Call, last: Waiting | undefined): void {
+    if (last === undefined || !(isWrite(command) || hasWrite(last))) return
+    const earlier: Waiting[] = []
+    for (let each: Waiting | undefined = last; each !== undefined; each = each.prior) earlier.push(each)
+    for (const each of earlier.reverse()) this.#admit(each)
+  }
+
+  #admit(waiting: Waiting): void {
+    const { call, queue, alarm } = waiting
+    if (queue === undefined) return
+    const leftMs = alarm && Math.ceil(this.#deadlines.leftMsOf(alarm, this.#parts.runtime.now()))
+    this.#beginBefore(call, this.#remove(waiting))
+    call.begin(queue.job, leftMs)
+  }
+
+  #fail(waiting: Waiting, error: unknown): void {
+    this.#refuse(waiting.call, error, this.#remove(waiting))
+  }
+
+  #refuse(call: Call, error: unknown, prior: Waiting | undefined): void {
+    // The background retry of a delete follows only the calls that have begun.
+    if (call.isRetriedLate && !this.#parts.isDestroyed) this.#beginBefore(call, prior)
+    call.refuse(error)
+  }
+
+  #wait(call: Call, job: Job, silentMs: number, sharedTimeoutMs?: number): void {
+    const { command, settings, bytes } = call
+    const { signal, timeoutMs } = settings
+    const queue = this.#queues.get(job) ?? this.#open(job, silentMs, sharedTimeoutMs)
+    const prior = this.#lastOn(call)
+    const followsWrite = prior !== undefined && hasWrite(prior)
+    const waiting: Waiting = { call, queue, prior, followsWrite, alarm: undefined, onAbort: undefined }
+    queue.calls.push(waiting)
+    queue.length++
+    if (command.type !== 'lease') this.#lastByKey.set(command.key, waiting)
+    if (isWrite(command)) this.#parts.near.wrote(command)
+    if (signal !== undefined) {
+      waiting.onAbort = () => this.#fail(waiting, signal.reason)
+      onAbort(signal, waiting.onAbort)
+    }
+    if (job.parent !== undefined) return
+    this.calls++
+    this.bytes += bytes
+    if (settings.hasDefaultTimeout) return
+    waiting.alarm = new Alarm(() => {
+      this.#parts.counters.timeouts++
+      this.#fail(waiting, waitedErrorOf(timeoutMs))
+    })
+    this.#deadlines.add(waiting.alarm, timeoutMs, this.#parts.runtime.now())
+  }
+
+  /** Takes a call out of its queue, and returns the call that still waits before it on its key. */
+  #remove(waiting: Waiting): Waiting | undefined {
+    const { call, alarm, onAbort } = waiting
+    const queue = waiting.queue as Queue
+    waiting.queue = undefined
+    if (--queue.length === 0) this.#refillSoon(queue)
+    if (alarm !== undefined) this.#deadlines.remove(alarm)
+    if (onAbort !== undefined) offAbort(call.settings.signal as AbortSignal, onAbort)
+    if (queue.job.parent === undefined) {
+      this.calls--
+      this.bytes -= call.bytes
+    }
+    while (waiting.prior !== undefined && waiting.prior.queue === undefined) waiting.prior = waiting.prior.prior
+    if (this.#lastOn(call) === waiting) {
+      if (waiting.prior === undefined) this.#lastByKey.delete(call.command.key)
+      else this.#lastByKey.set(call.command.key, waiting.prior)
+    }
+    return waiting.prior
+  }
+
+  /**
+   * Creates a job's queue, whose calls fail if no node answers for `silentMs`. Calls with a timeout of their own go on
+   * waiting, and so does a multi-key call that has keys in flight, because their timeouts decide.
+   */
+  #open(job: Job, silentMs: number, sharedTimeoutMs: number | undefined): Queue {
+    const { runtime, wholeCalls } = this.#parts
+    const queue = new Queue(job)
+    const isAffected = ({ settings }: Call) =>
+      job.parent === undefined ? settings.hasDefaultTimeout === true : settings.timeoutMs === sharedTimeoutMs
+    const alarm = new Alarm(() => {
+      const graceMs = this.#deadlines.graceMs(this.#answeredMs, silentMs)
+      this.#deadlines.add(alarm, graceMs || silentMs, runtime.now())
+      if (graceMs > 0 || (job.parent !== undefined && job.inFlight > 0)) return
+      this.giveUp(job, unsentErrorOf(undefined, `no earlier one got a response for ${silentMs} ms`), isAffected)
+    })
+    queue.alarm = alarm
+    this.#deadlines.add(alarm, silentMs, runtime.now())
+    this.#queues.set(job, queue)
+    wholeCalls.enter()
+    return queue
+  }
+
+  #refillSoon(queue: Queue | undefined): void {
+    if (this.#due === undefined) soon(() => this.#refillAll())
+    this.#due ??= new Set()
+    if (queue !== undefined) this.#due.add(queue)
+  }
+
+  #refillAll(): void {
+    const due = this.#due as Set<Queue>
+    this.#due = undefined
+    for (const queue of due) this.#refill(queue)
+    for (const queue of this.#queues.values()) {
+      if (!this.#parts.inFlight.hasCapacityFor(0)) break
+      this.#refill(queue)
     }
   }
 
-  #index(job: WaitingJob): void {
-    const ids = job.unstarted().map((waiting) => {
-      const id = keyIdOf(waiting.command)
-      const jobs = this.#byKey.get(id) ?? new Map<WaitingJob, WaitingCommand[]>()
-      const commands = jobs.get(job) ?? []
-      commands.push(waiting)
-      this.#byKey.set(id, jobs.set(job, commands))
-      return id
-    })
-    this.#unindexed.delete(job)
-    this.#indexed.set(job, ids)
+  #refill(queue: Queue): void {
+    const { job, calls } = queue
+    for (; queue.next < calls.length; calls[queue.next++] = undefined) {
+      const waiting = calls[queue.next] as Waiting
+      const { call } = waiting
+      if (waiting.queue === undefined) continue
+      const hasCapacity = this.#parts.inFlight.hasCapacityFor(call.bytes) || call.settings.admission === 'bypasses'
+      if (!hasCapacity || !fitsWindow(call, job)) return
+      if (queue.written !== undefined && queue.next >= queue.indexed) this.#writtenBy(queue)
+      this.#admit(waiting)
+    }
+    if (job.inFlight > 0 || this.#queues.get(job) !== queue) return
+    this.#queues.delete(job)
+    this.#deadlines.remove(queue.alarm as Alarm)
+    this.#parts.wholeCalls.leave()
+    if (this.isEmpty) this.#givenUpAt.clear()
+    for (const resolve of queue.onEnd) resolve()
   }
+}
+
+function fitsWindow({ bytes }: Call, { inFlight, inFlightBytes }: Job): boolean {
+  return inFlight === 0 || (inFlight < jobInFlightMax && inFlightBytes + bytes <= jobInFlightBytesMax)
+}
+
+function hasWrite({ call, followsWrite }: Waiting): boolean {
+  return followsWrite || isWrite(call.command)
+}
+
+function addWritten(written: Set<string>, command: Command | undefined): void {
+  if (command === undefined || !isWrite(command)) return
+  const { cache } = command
+  const source = typedOf(command)?.operation ?? command
+  written.add(cache)
+  if ('tags' in source && source.tags) for (const key of unpackTags(source.tags)) written.add(keyIdOf({ cache, key }))
+}
+
+/** Returns the error for the waiting calls that are given up. If the cause is the rate limit, they report that. */
+export function unsentErrorOf(cause: RingholdError | undefined, reason: string): RingholdError {
+  if (cause?.code === 'RINGHOLD_QUOTA_EXCEEDED')
+    return new RingholdError(cause.code, { ...cause.facts, executed: 'no' })
+  const detail = `the command was given up, because ${reason}`
+  return new RingholdError('RINGHOLD_TIMEOUT', { detail, executed: 'no', cause })
+}
+
+/** The last result of `waitedErrorOf`. A burst's calls share it, because an error costs more to create than a call. */
+let waitedError: RingholdError | undefined
+
+function waitedErrorOf(timeoutMs: number): RingholdError {
+  const detail = `the call waited ${timeoutMs} ms for the earlier calls of a burst`
+  const advice = 'Leave out `timeoutMs`, because the default one does not count this wait, or use a multi-key call.'
+  if (waitedError?.facts.detail === detail) return waitedError
+  soon(() => {
+    waitedError = undefined
+  })
+  waitedError = new RingholdError('RINGHOLD_TIMEOUT', { detail, advice, executed: 'no' })
+  return waitedError
 }

@@ -4,6 +4,7 @@
  */
 import type { CallSettings } from '../call-options.ts'
 import type { Endpoint } from '../fleet/fleet.ts'
+import type { Routes } from '../fleet/router.ts'
 import type { NearCaches } from '../near-cache/near-caches.ts'
 import {
   ackOf,
@@ -19,6 +20,8 @@ import type { Deadlines, Timed } from '../time/deadlines.ts'
 import { cancel } from '../transport/attempt.ts'
 import type { BusyWait } from '../tuning/busy-wait.ts'
 import type { Backlog } from './backlog.ts'
+import { isRateLimit } from './blame.ts'
+import type { Job } from './bursts.ts'
 import { Delivery, type DeliveryParts } from './delivery.ts'
 import type { Hedge, Hedging } from './hedging.ts'
 import type { InFlightLimit } from './in-flight-limit.ts'
@@ -62,12 +65,24 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
   #invalidTags: ReadonlySet<string> | undefined = undefined
   #value: R | undefined = undefined
   readonly #read: Owner<C, R>['read']
-  #resolve: Owner<C, R>['resolve'] = noop
-  #reject: Owner<C, R>['reject'] = noop
+  readonly #resolve: Owner<C, R>['resolve']
+  readonly #reject: Owner<C, R>['reject']
+  #job: Job | undefined = undefined
+  #firstRoutes: Routes | undefined = undefined
   #onAbort: (() => void) | undefined = undefined
 
-  constructor(parts: CallParts, command: C, read: Owner<C, R>['read']) {
-    super(parts, command)
+  /** Exactly one of `resolve` and `reject` is called when the call ends. */
+  constructor(
+    parts: CallParts,
+    command: C,
+    settings: CallSettings,
+    read: Owner<C, R>['read'],
+    resolve: Owner<C, R>['resolve'],
+    reject: Owner<C, R>['reject'],
+  ) {
+    super(parts, command, settings)
+    this.#resolve = resolve
+    this.#reject = reject
     this.bytes = sentBytesOf(command)
     this.#read = read
   }
@@ -79,6 +94,14 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
   /** The call's result, once it has succeeded. */
   get value(): R | undefined {
     return this.#value
+  }
+  /** The job in which the call has begun, unless it was the client's only call. */
+  get job(): Job | undefined {
+    return this.#job
+  }
+  /** The name of the key's coordinator when the call began, or else now. */
+  get firstOwner(): string | undefined {
+    return this.#firstRoutes?.ring.owners(this.#token)[0] ?? this.parts.fleet.ownerOf(this.command.key)
   }
   get leftMs(): number {
     return this.#leftMs
@@ -114,43 +137,41 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
     return isSwallowed && command.type === 'delete' && isOverwrite(command) && this.overwrittenBy === undefined
   }
 
-  /**
-   * Starts the call. Exactly one of `resolve` and `reject` is called when it ends. With `skipsAdmission`, the owner
-   * sees to the in-flight limits, and to the commands of multi-key calls that wait for them.
-   */
-  begin(
-    settings: CallSettings,
-    resolve: Owner<C, R>['resolve'],
-    reject: Owner<C, R>['reject'],
-    skipsAdmission = false,
-  ): void {
-    if (this.phase !== 'new') {
-      reject(violated('a call begins once'), this)
-      return
-    }
-    const { inFlight, deadlines, counters, near, backlog } = this.parts
-    if (backlog.size > 0 && !skipsAdmission) backlog.startBefore(this.command)
-    this.#resolve = resolve
-    this.#reject = reject
-    this.start(settings, ++counters.requests)
-    if (this.sequence !== 0) near.wrote(this.command)
-    const { signal } = settings
-    if (signal?.aborted || (!skipsAdmission && !inFlight.hasCapacityFor(this.bytes) && !settings.isUrgent)) {
-      this.become('ended')
-      this.#rejectWith(signal?.aborted ? signal.reason : inFlight.refusal())
-      return
-    }
+  /** Starts the call, whatever the in-flight limit. `leftMs` is what a wait has left of its timeout. */
+  begin(job: Job | undefined, leftMs = this.settings.timeoutMs): void {
+    const { inFlight, deadlines } = this.parts
+    const { signal } = this.settings
+    if (signal?.aborted) return void this.refuse(signal.reason)
+    if (!this.#takePlace()) return
     inFlight.enter(this.bytes)
-    this.#leftMs = settings.timeoutMs
-    deadlines.add(this, settings.timeoutMs, this.sentMs)
+    job?.enter(this.bytes)
+    this.#job = job
+    this.#leftMs = leftMs
+    deadlines.add(this, leftMs, this.sentMs)
     if (signal !== undefined) this.#listen(signal)
     this.#sendFirst()
+  }
+
+  /** Ends a call that has not begun. */
+  refuse(error: unknown): void {
+    if (this.#takePlace() && this.become('ended')) this.#rejectWith(error)
+  }
+
+  #takePlace(): boolean {
+    if (this.phase !== 'new') {
+      violated('a call begins once')
+      return false
+    }
+    this.start(++this.parts.counters.requests)
+    if (this.sequence !== 0) this.parts.near.wrote(this.command)
+    return true
   }
 
   /** Sends the call straight to its coordinator if nothing is in its way, and otherwise leaves it to recovery. */
   #sendFirst(): void {
     const { fleet, inFlight, busyWait, scheduler, recovery, lateDeletes, hedging } = this.parts
     this.#token = fleet.tokenOf(this.command.key)
+    this.#firstRoutes = fleet.routes
     scheduler.track(this, this.#token)
     const endpoint = fleet.coordinatorAt(this.#token)
     if (isWrite(this.command)) hedging.writes.began(this.#token)
@@ -182,12 +203,27 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
 
   /** Ends the call because its deadline has passed or the client was destroyed. */
   expire(): void {
-    const { isDestroyed, recovery } = this.parts
+    const { isDestroyed, recovery, backlog } = this.parts
     this.#batch?.memberTimedOut()
     const [executed, cause] = [this.cancel(), this.sender.lastError]
-    this.end(
-      isDestroyed ? new RingholdError('RINGHOLD_CLOSED', { executed, cause }) : recovery.timedOut(this, executed),
-    )
+    const error = isDestroyed
+      ? new RingholdError('RINGHOLD_CLOSED', { executed, cause })
+      : recovery.timedOut(this, executed)
+    this.end(error)
+    if (!backlog.isEmpty) backlog.timedOut(this, error)
+  }
+
+  /**
+   * Returns the time that the call has left if its timeout restarts with the answers to its job. That requires answers
+   * from its own node too, and does not apply to the wait for a busy key or a rate limit.
+   */
+  graceMs(): number {
+    const { phase, settings } = this
+    if (this.#job === undefined || phase === 'queued' || phase === 'batched' || isRateLimit(this.lastError)) return 0
+    const node = this.endpoint ?? this.parts.fleet.coordinatorOf(this.command.key)
+    if (node === undefined || this.queue?.hasConflicts) return 0
+    const restartMs = Math.min(node.answeredMs, this.#job.restartMs(settings.hasDefaultTimeout))
+    return this.parts.deadlines.graceMs(restartMs, settings.timeoutMs)
   }
 
   /** Abandons the attempt of a call that is about to end, and returns whether a node may have executed it. */
@@ -234,7 +270,10 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
   }
 
   protected updateLeftMs(nowMs: number): void {
-    const leftMs = nowMs - this.sentMs + this.parts.deadlines.leftMsOf(this, nowMs)
+    const { deadlines } = this.parts
+    // A node refuses a write after the deadline that it was sent with, so one that has waited claims its grace first.
+    if (this.phase === 'sent' && deadlines.leftMsOf(this, nowMs) < this.settings.timeoutMs / 2) deadlines.extend(this)
+    const leftMs = nowMs - this.sentMs + deadlines.leftMsOf(this, nowMs)
     // Rounding to microseconds removes the error of the floating-point sums.
     this.#leftMs = Math.round(1_000 * leftMs) / 1_000
   }
@@ -262,7 +301,7 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
   #release(answeredBy: Endpoint | undefined, outcome: Outcome | undefined): boolean {
     const wasBatched = this.phase === 'batched'
     if (!this.become('ended')) return false
-    const { runtime, inFlight, deadlines, near, hedging, scheduler } = this.parts
+    const { runtime, deadlines, near, hedging, scheduler } = this.parts
     deadlines.remove(this)
     if (this.#hedge?.isPending) this.#hedge.abandon()
     if (isWrite(this.command)) hedging.writes.ended(this.#token, this.#isOnAllOwners(outcome), runtime.now)
@@ -271,9 +310,20 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
     scheduler.ended(this, outcome)
     if (wasBatched) this.#batch?.memberEnded()
     else if (this.queue !== undefined) scheduler.advance(this, answeredBy)
-    inFlight.leave(this.bytes)
+    this.#leaveLimit(wasBatched && outcome ? this.parts.fleet.coordinatorAt(this.#token) : answeredBy)
     if (this.#onAbort !== undefined) offAbort(this.settings.signal as AbortSignal, this.#onAbort)
     return true
+  }
+
+  #leaveLimit(answeredBy: Endpoint | undefined): void {
+    const { inFlight, deadlines, backlog } = this.parts
+    inFlight.leave(this.bytes)
+    this.#job?.leave(this.bytes)
+    if (answeredBy !== undefined) {
+      answeredBy.answeredMs = deadlines.tickedMs
+      this.#job?.answered(deadlines.tickedMs)
+    }
+    if (!backlog.isEmpty) backlog.ended(this, answeredBy !== undefined)
   }
 
   /** Returns whether a write that ended with this outcome has left every owner of its key up to date. */
@@ -296,5 +346,3 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
 }
 
 const accepted: Outcome = { type: 'accepted' }
-
-function noop(): void {}

@@ -56,10 +56,10 @@ const renumberAfterMs = 1_000
  * each client, so all clients in the process share this counter.
  */
 let lastSequence = 0
-const noSettings: CallSettings = { timeoutMs: 0, signal: undefined, failOpen: false }
 
 export abstract class Delivery<Parts extends DeliveryParts = DeliveryParts> implements Attempt, OrderedCall {
   readonly command: Command
+  readonly settings: CallSettings
   id = 0
   isCancelled = false
   carrier: Carrier | undefined = undefined
@@ -68,7 +68,6 @@ export abstract class Delivery<Parts extends DeliveryParts = DeliveryParts> impl
   next: this | undefined = undefined
   protected readonly parts: Parts
   #phase: Phase = 'new'
-  #settings = noSettings
   #number = 0
   #sequence = 0
   #startedMs = 0
@@ -83,7 +82,8 @@ export abstract class Delivery<Parts extends DeliveryParts = DeliveryParts> impl
   #overwrittenBy: Outcome | undefined = undefined
   #isRepeated = false
 
-  constructor(parts: Parts, command: Command) {
+  constructor(parts: Parts, command: Command, settings: CallSettings) {
+    this.settings = settings
     this.parts = parts
     this.command = command
   }
@@ -107,9 +107,6 @@ export abstract class Delivery<Parts extends DeliveryParts = DeliveryParts> impl
   }
   get hasEnded(): boolean {
     return this.#phase === 'ended'
-  }
-  get settings(): CallSettings {
-    return this.#settings
   }
   get number(): number {
     return this.#number
@@ -235,9 +232,8 @@ export abstract class Delivery<Parts extends DeliveryParts = DeliveryParts> impl
   }
 
   /** Starts the clock, and gives the delivery its place among the client's calls. */
-  protected start(settings: CallSettings, number: number): void {
+  protected start(number: number): void {
     this.become('routing')
-    this.#settings = settings
     this.#number = number
     this.#sentMs = this.#startedMs = this.parts.runtime.now()
     if (this.command.type !== 'get') this.#takeSequence()

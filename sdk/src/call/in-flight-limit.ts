@@ -30,12 +30,15 @@ export class InFlightLimit {
   readonly #runtime: Runtime
   readonly #callsMax: number
   readonly #bytesMax: number
+  /** Which of the limits the application has set. Those hold during a burst too. */
+  readonly #explicit: { readonly calls: boolean; readonly bytes: boolean }
   /** Number of calls in flight. */
   calls = 0
   /** Total size of the values of the calls in flight. */
   bytes = 0
 
-  constructor(runtime: Runtime, callsMax: number, bytesMax: number) {
+  constructor(runtime: Runtime, callsMax: number, bytesMax: number, explicit = { calls: true, bytes: true }) {
+    this.#explicit = explicit
     this.#runtime = runtime
     this.#callsMax = callsMax
     this.#bytesMax = bytesMax
@@ -49,10 +52,23 @@ export class InFlightLimit {
     return this.calls < this.#callsMax && (bytes === 0 || this.bytes === 0 || this.bytes + bytes <= this.#bytesMax)
   }
 
+  /** Works like `hasCapacityFor` with twice the default limits. The second half is for the calls beside a burst. */
+  hasReserveFor(bytes: number): boolean {
+    const hasBytes = bytes === 0 || this.bytes + bytes <= 2 * this.#bytesMax
+    return this.calls < 2 * this.#callsMax && hasBytes && !this.exceedsExplicit(1, bytes)
+  }
+
+  /** Returns whether so many more calls and bytes would exceed a limit that the application has set. */
+  exceedsExplicit(calls: number, bytes: number): boolean {
+    if (this.#explicit.calls && this.calls + calls > this.#callsMax) return true
+    return this.#explicit.bytes && bytes > 0 && this.bytes + bytes > this.#bytesMax
+  }
+
   /** Returns the error for a call that `hasCapacityFor` does not admit. */
-  refusal(): RingholdError {
+  refusal(waiting?: { readonly calls: number; readonly bytes: number }): RingholdError {
     const excess = this.calls >= this.#callsMax ? `${this.calls} calls` : `${this.bytes} bytes`
-    const detail = `${excess} are already in flight`
+    const backlog = waiting?.calls ? `, and ${waiting.calls} calls with ${waiting.bytes} bytes are waiting` : ''
+    const detail = `${excess} are already in flight${backlog}`
     if (this.#refusal?.error.facts.detail !== detail || this.#runtime.now() - this.#refusal.atMs > refusalReuseMs)
       this.#refusal = { error: new RingholdError('RINGHOLD_QUEUE_FULL', { detail }), atMs: this.#runtime.now() }
     return this.#refusal.error

@@ -47,11 +47,12 @@ export class KeyBatch extends Delivery {
     const { cache, key } = first.command
     // A write may wait for more replicas than it has asked for.
     const ack = members.some(({ command }) => isWrite(command) && ackOf(command) === 'all') ? undefined : 'one'
-    super(parts, { type: 'set', cache, key, value: '', contentType: '', ack, isBatch: true })
+    const failOpen = members.every(({ settings }) => settings.failOpen)
+    const settings = { timeoutMs: first.settings.timeoutMs, signal: undefined, failOpen }
+    super(parts, { type: 'set', cache, key, value: '', contentType: '', ack, isBatch: true }, settings)
     this.#members = members
     this.#running = members.length
-    const failOpen = members.every(({ settings }) => settings.failOpen)
-    this.start({ timeoutMs: first.settings.timeoutMs, signal: undefined, failOpen }, first.number)
+    this.start(first.number)
     for (const member of members) member.joinBatch(this)
   }
 

@@ -3,24 +3,21 @@
  * key's owner and is retried independently. Commands for the same node that start in one event-loop iteration share a
  * socket write. If a job writes a key several times, only the last write is sent, and its result stands for all.
  *
- * Each command's timeout starts when the job starts that command, so a job of any size succeeds while the nodes
- * keep answering. Once a command has timed out, the job gives up on the commands that had to wait for capacity.
- * Otherwise a silent node would delay the call by one timeout for every `multiKeyInFlightMax` keys.
+ * The keys beyond a window wait in the backlog (backlog.ts). A key's timeout starts when it leaves that, and restarts
+ * with the job's replies, so a job of any size succeeds while the nodes keep answering. Once a key has timed out, the
+ * job gives up those that had to wait. Otherwise a silent node would cost one timeout for every window.
  */
 import type { CallSettings, ManyOptions } from '../call-options.ts'
 import { type Command, type OutcomeOf, RingholdError, withUnknownOutcome } from '../protocol/index.ts'
 import { soon } from '../time/timers.ts'
 import { traceFailure } from '../tracing/channels.ts'
-import type { WaitingCommand, WaitingJob } from './backlog.ts'
-import { Call, type CallParts } from './call.ts'
+import { type BacklogParts, unsentErrorOf } from './backlog.ts'
+import { Job } from './bursts.ts'
+import { Call } from './call.ts'
+import { isWrite } from './key-order.ts'
 
-/** How long a job waits before checking again when other calls have used up the client's in-flight limit. */
-const capacityPollMs = 10
-
-/** Maximum number of commands that one job has in flight. */
-export const multiKeyInFlightMax = 1_000
-/** Maximum total size of the values that one job has in flight, in bytes. */
-const multiKeyInFlightBytesMax = 4_194_304
+/** `onProgress` is called after every so many keys. */
+const progressKeys = 1_000
 
 /** The results of a job. `values` has the order of the commands, with undefined for each that failed. */
 export interface MultiKeyResult<R> {
@@ -42,7 +39,7 @@ export interface MultiKeyOptions<C extends Command, R> extends ManyOptions {
  * aborted or the client is closed.
  */
 export async function executeMany<C extends Command, R>(
-  parts: CallParts,
+  parts: BacklogParts,
   commands: readonly C[],
   options: MultiKeyOptions<C, R>,
 ): Promise<MultiKeyResult<R>> {
@@ -73,46 +70,27 @@ function isPastDeadline(error: unknown): error is RingholdError {
   )
 }
 
-class MultiKeyCall<C extends Command, R> implements WaitingJob {
+class MultiKeyCall<C extends Command, R> {
   readonly failures = new Map<string, RingholdError>()
   readonly #calls: readonly Call<C, R>[]
-  readonly #parts: CallParts
-  readonly #settings: CallSettings
+  readonly #parts: BacklogParts
   readonly #options: MultiKeyOptions<C, R>
-  /** The index of the next call to start. */
-  #next = 0
-  /** The number of started calls, including those that were started early to keep a key's commands in order. */
-  #started = 0
-  #inFlight = 0
-  #bytesInFlight = 0
-  /** Whether the in-flight limits have made the job wait. */
-  #hasWaited = false
-  /** The calls in flight that were started after the job first had to wait. */
-  readonly #delayedCalls = new Set<Call<C, R>>()
-  /** An aborted signal, once the job has timed out. The remaining commands start with it, and so fail at once. */
-  #timedOut: AbortSignal | undefined
-  #isBeginning = false
-  #hasEnded = false
+  readonly #job: Job
+  /** The index of the first call that had to wait. */
+  #waitedFrom: number | undefined
+  #ended = 0
+  #isRejected = false
   #resolve: () => void = () => {}
   #reject: (reason: unknown) => void = () => {}
-  readonly #succeeded = (_value: R, call: Call<C, R>) => this.#ended(call)
-  readonly #failed = (error: unknown, call: Call<C, R>) => {
-    if (error instanceof RingholdError && error.code !== 'RINGHOLD_CLOSED') this.failures.set(call.command.key, error)
-    else {
-      this.#hasEnded = true
-      this.#parts.backlog.delete(this)
-      this.#reject(error)
-    }
-    this.#delayedCalls.delete(call)
-    if (isPastDeadline(error) && this.#sharesTimeout(call.settings)) this.#timeOut(error)
-    this.#ended(call)
-  }
 
-  constructor(parts: CallParts, commands: readonly C[], options: MultiKeyOptions<C, R>) {
+  constructor(parts: BacklogParts, commands: readonly C[], options: MultiKeyOptions<C, R>) {
+    const { settings, ownSettings, read } = options
     this.#parts = parts
     this.#options = options
-    this.#settings = options.settings
-    this.#calls = commands.map((command) => new Call(parts, command, options.read))
+    this.#job = new Job(undefined, parts.bursts.job)
+    this.#calls = commands.map(
+      (command) => new Call(parts, command, ownSettings?.get(command) ?? settings, read, this.#count, this.#failed),
+    )
   }
 
   get values(): (R | undefined)[] {
@@ -123,134 +101,61 @@ class MultiKeyCall<C extends Command, R> implements WaitingJob {
     return new Promise((resolve, reject) => {
       this.#resolve = resolve
       this.#reject = reject
-      if (this.#calls.length === 0 && this.#options.doneBefore) this.#reportProgress()
-      void this.#begin()
+      for (let at = 0; at < this.#calls.length && !this.#isRejected; at++) {
+        const call = this.#calls[at] as Call<C, R>
+        this.#parts.backlog.submitKey(call, this.#job, this.#options.settings)
+        if (call.phase === 'new') this.#waitedFrom ??= at
+      }
+      if (this.#calls.length > 0) return
+      if (this.#options.doneBefore) this.#reportProgress()
+      resolve()
     })
   }
 
-  /**
-   * Starts as many calls as the in-flight limits allow. It runs again whenever one of the job's calls ends, and polls
-   * if the job has none in flight.
-   */
-  async #begin(): Promise<void> {
-    if (this.#isBeginning) return
-    this.#isBeginning = true
-    const { inFlight, backlog } = this.#parts
-    while (this.#next < this.#calls.length && !this.#hasEnded) {
-      const call = this.#calls[this.#next] as Call<C, R>
-      if (call.phase !== 'new') {
-        this.#next++
-        continue
-      }
-      const settings = this.#settingsOf(call)
-      const isFull =
-        this.#inFlight >= multiKeyInFlightMax || this.#bytesInFlight + call.bytes > multiKeyInFlightBytesMax
-      // A call with an aborted signal fails at once, so it needs no capacity.
-      if (settings.signal?.aborted || ((!isFull || this.#inFlight === 0) && inFlight.hasCapacityFor(call.bytes))) {
-        backlog.startBefore(call.command, this)
-        this.#next++
-        this.#start(call, settings)
-        continue
-      }
-      this.#hasWaited = true
-      backlog.add(this)
-      if (this.#inFlight > 0) break
-      await this.#waitForCapacity(call, settings)
+  readonly #count = (): void => {
+    this.#ended++
+    this.#reportProgress()
+    if (this.#ended === this.#calls.length) this.#resolve()
+  }
+
+  readonly #failed = (error: unknown, call: Call<C, R>): void => {
+    if (this.#isRejected) return
+    if (error instanceof RingholdError && error.code !== 'RINGHOLD_CLOSED') {
+      this.failures.set(call.command.key, error)
+      if (call.job !== undefined && isPastDeadline(error) && this.#sharesTimeout(call)) this.#timeOut(error)
+      this.#count()
+      return
     }
-    this.#isBeginning = false
-    if (this.#next === this.#calls.length) backlog.delete(this)
-    this.#endIfDone()
-  }
-
-  unstarted(): WaitingCommand[] {
-    return this.#calls.slice(this.#next).map((call) => ({
-      command: call.command,
-      start: () => {
-        if (call.phase === 'new') this.#start(call, this.#settingsOf(call))
-      },
-    }))
-  }
-
-  #start(call: Call<C, R>, settings: CallSettings): void {
-    this.#started++
-    this.#inFlight++
-    this.#bytesInFlight += call.bytes
-    if (this.#hasWaited) this.#delayedCalls.add(call)
-    call.begin(settings, this.#succeeded, this.#failed, true)
-  }
-
-  #settingsOf({ command }: Call<C, R>): CallSettings {
-    const settings = this.#options.ownSettings?.get(command) ?? this.#settings
-    const hasTimedOut = this.#timedOut !== undefined && this.#sharesTimeout(settings) && !settings.signal?.aborted
-    return hasTimedOut ? { ...settings, signal: this.#timedOut } : settings
+    this.#isRejected = true
+    this.#reject(error)
+    this.#parts.backlog.giveUp(this.#job, error)
   }
 
   /** Returns whether a command uses the job's timeout. An entry of `setMany` can have its own instead. */
-  #sharesTimeout({ timeoutMs }: CallSettings): boolean {
-    return timeoutMs === this.#settings.timeoutMs
+  #sharesTimeout({ settings }: Call): boolean {
+    return settings.timeoutMs === this.#options.settings.timeoutMs
   }
 
-  /**
-   * Waits until the client's other calls leave room for this one. The job times out if none of those calls succeeds
-   * for as long as its timeout.
-   */
-  async #waitForCapacity(call: Call<C, R>, { signal }: CallSettings): Promise<void> {
-    const { runtime, inFlight, counters } = this.#parts
-    const successesNow = () => counters.requests - counters.failures - inFlight.calls
-    let successes = successesNow()
-    let stuckMs = 0
-    while (!inFlight.hasCapacityFor(call.bytes) && !signal?.aborted) {
-      const beforeMs = runtime.now()
-      await inFlight.whenIdle(capacityPollMs)
-      // Cap the time that one poll adds, so that a stall of this process does not use up the job's timeout.
-      stuckMs += Math.min(runtime.now() - beforeMs, 5 * capacityPollMs)
-      if (successes !== successesNow()) {
-        successes = successesNow()
-        stuckMs = 0
-      } else if (this.#timedOut === undefined && stuckMs >= this.#settings.timeoutMs) {
-        this.#timeOut()
-        return
-      }
-    }
-  }
-
-  /**
-   * Gives up on the rest of the job after a timeout. It fails the unstarted commands, and the commands in flight
-   * whose start was delayed by the in-flight limits.
-   */
-  #timeOut(cause?: RingholdError): void {
-    if (this.#timedOut !== undefined || !this.#hasWaited) return
-    const isRateLimited = cause?.code === 'RINGHOLD_QUOTA_EXCEEDED'
-    const detail = `the multi-key call was given up, because a key got no response within ${this.#settings.timeoutMs} ms`
-    const unsent = isRateLimited
-      ? new RingholdError(cause.code, { ...cause.facts, executed: 'no' })
-      : new RingholdError('RINGHOLD_TIMEOUT', { detail, executed: 'no', cause })
+  /** Gives up the calls that had to wait. A write in flight keeps its deadline, because a node may run it until then. */
+  #timeOut(cause: RingholdError): void {
+    if (this.#waitedFrom === undefined) return
+    const waited = this.#calls.slice(this.#waitedFrom)
+    this.#waitedFrom = undefined
+    const reason = `another key of its multi-key call got no response within ${this.#options.settings.timeoutMs} ms`
+    const unsent = unsentErrorOf(cause, reason)
     const sent = withUnknownOutcome(unsent)
-    this.#timedOut = AbortSignal.abort(unsent)
-    for (const call of this.#delayedCalls) {
-      if (this.#sharesTimeout(call.settings)) call.end(call.cancel() === 'unknown' ? sent : unsent)
+    this.#parts.backlog.giveUp(this.#job, unsent, (call) => this.#sharesTimeout(call))
+    for (const call of waited) {
+      const mayRun = isWrite(call.command) && (call.sender.phase === 'sent' || call.sender.isInDoubt)
+      if (!call.hasEnded && !mayRun && this.#sharesTimeout(call)) call.end(call.cancel() === 'unknown' ? sent : unsent)
     }
-  }
-
-  #ended(call: Call<C, R>): void {
-    if (this.#hasWaited) this.#delayedCalls.delete(call)
-    this.#inFlight--
-    this.#bytesInFlight -= call.bytes
-    this.#reportProgress()
-    if (this.#isBeginning) return
-    if (this.#next < this.#calls.length && !this.#hasEnded) void this.#begin()
-    else this.#endIfDone()
   }
 
   #reportProgress(): void {
     const { onProgress, doneBefore = 0 } = this.#options
     const total = doneBefore + this.#calls.length
-    const done = doneBefore + this.#started - this.#inFlight
-    if (onProgress !== undefined && (done % multiKeyInFlightMax === 0 || done === total))
+    const done = doneBefore + this.#ended
+    if (onProgress !== undefined && (done % progressKeys === 0 || done === total))
       soon(() => onProgress({ done, total }))
-  }
-
-  #endIfDone(): void {
-    if (this.#inFlight === 0 && this.#next === this.#calls.length) this.#resolve()
   }
 }

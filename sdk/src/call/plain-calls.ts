@@ -10,6 +10,7 @@ import { offAbort, onAbort, untilAborted } from '../time/aborts.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
 import type { Connection } from '../transport/connection.ts'
 import { replyErrorOf } from '../transport/credentials.ts'
+import type { Bursts } from './bursts.ts'
 import type { RecoveryParts } from './recovery.ts'
 
 const backoffMs = 50
@@ -18,6 +19,7 @@ const ringPollMs = 250
 
 export interface PlainCaller extends RecoveryParts {
   readonly deadlines: Deadlines
+  readonly bursts: Bursts
   readonly isDestroyed: boolean
   whenConnected(): Promise<void>
 }
@@ -33,7 +35,9 @@ export async function runPlain<T>(
 ): Promise<T> {
   const { timeoutMs, signal } = settings
   const ended = new AbortController()
-  const alarm = new Alarm(() => ended.abort())
+  const { job } = client.bursts
+  const graceMs = () => client.deadlines.graceMs(job.restartMs(settings.hasDefaultTimeout), timeoutMs)
+  const alarm = new Alarm(() => ended.abort(), graceMs)
   try {
     signal?.throwIfAborted()
     client.deadlines.add(alarm, timeoutMs, client.runtime.now())
@@ -46,7 +50,9 @@ export async function runPlain<T>(
       const detail = `no node sent its topology within ${timeoutMs} ms`
       throw new RingholdError('RINGHOLD_TIMEOUT', { detail, executed: 'no' })
     }
-    return await work(ended.signal)
+    const result = await work(ended.signal)
+    job.answered(client.deadlines.tickedMs)
+    return result
   } catch (error) {
     if (!ended.signal.aborted) throw error
     signal?.throwIfAborted()

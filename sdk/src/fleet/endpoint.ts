@@ -19,6 +19,8 @@ export class Endpoint {
   readonly breaker = new Breaker()
   requests = 0
   failures = 0
+  /** When the node last answered a call, as the `tickedMs` of the client's deadlines. */
+  answeredMs = Number.NEGATIVE_INFINITY
   lastError: RingholdError | undefined = undefined
   /** Whether the address may lead to any member, so that commands must let that member forward them. */
   forwards: boolean

@@ -8,6 +8,7 @@
  * lease, so with those nodes the other clients do not store their values.
  */
 
+import type { CallSettings } from '../call-options.ts'
 import type { Engine } from '../engine.ts'
 import {
   type Condition,
@@ -35,7 +36,11 @@ export type LeaseReply = OutcomeOf<LeaseCommand>['type'] | RingholdError
 export async function sendLeases(
   engine: Engine,
   commands: readonly LeaseCommand[],
-  timeoutMs: number,
+  {
+    timeoutMs,
+    hasDefaultTimeout,
+    admission = 'waits',
+  }: Pick<CallSettings, 'timeoutMs' | 'hasDefaultTimeout' | 'admission'>,
   onReply: (reply: LeaseReply, at: number) => void = () => {},
 ): Promise<void> {
   const open = new Map(commands.map((command, at) => [command, at]))
@@ -44,7 +49,7 @@ export async function sendLeases(
     if (open.delete(command)) onReply(type, at)
     return undefined
   }
-  const call = { timeoutMs, signal: undefined, failOpen: false, isOptional: true }
+  const call = { timeoutMs, hasDefaultTimeout, admission, signal: undefined, failOpen: false, isOptional: true }
   const errors = await engine.stepAll(commands, call, { read, whenUnreachable: undefined, onError: (error) => error })
   for (const at of open.values()) onReply(errors[at] as RingholdError, at)
   open.clear()

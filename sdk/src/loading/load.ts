@@ -15,9 +15,9 @@
  */
 
 import type { CacheContext } from '../cache-context.ts'
+import { jobInFlightMax } from '../call/backlog.ts'
 import { Task } from '../call/deadlocks.ts'
 import { hasAnyTag } from '../call/late-invalidations.ts'
-import { multiKeyInFlightMax } from '../call/multi-key-call.ts'
 import type { CallSettings } from '../call-options.ts'
 import { type Codec, checkSize, copyOfEncoded, type Encoded, encode, jsonType } from '../codecs/codec.ts'
 import { checkAwaited } from '../codecs/json.ts'
@@ -176,7 +176,7 @@ function needsLease({ isWritable, lease }: Load): boolean {
 /** Requests the leases that are still missing, and starts the loader after each round for the keys that are ready. */
 async function leaseAndLoad(request: LoadRequest, loads: readonly Load[], renewals: Renewals): Promise<void> {
   const { engine } = request.context
-  const timeoutMs = request.settings.call.timeoutMs + waitMs
+  const call = { ...request.settings.call, timeoutMs: request.settings.call.timeoutMs + waitMs }
   const loadMs = loadMsOf(request.settings)
   let open = loads
   // In a batch, the first round of lease requests returns at once, so that keys that another client is loading do not
@@ -185,12 +185,12 @@ async function leaseAndLoad(request: LoadRequest, loads: readonly Load[], renewa
     const waiting = open.filter(needsLease)
     const sentMs = engine.runtime.now()
     if (sentMs >= request.untilMs) for (const { lease } of waiting) lease.stopWaiting()
-    // Only the first `multiKeyInFlightMax` lease requests may wait at the node for another client's lease. Later
+    // Only the first `jobInFlightMax` lease requests may wait at the node for another client's lease. Later
     // requests are sent only after those have ended, so their waits would add up.
-    const commands = waiting.map(({ lease }, at) => lease.request(loadMs, mayWait && at < multiKeyInFlightMax))
+    const commands = waiting.map(({ lease }, at) => lease.request(loadMs, mayWait && at < jobInFlightMax))
     const refused = new Set<Load>()
     let isAnyHeld = false
-    await sendLeases(engine, commands, timeoutMs, (reply, at) => {
+    await sendLeases(engine, commands, call, (reply, at) => {
       const load = waiting[at] as Load
       const step = load.lease.answered(reply)
       isAnyHeld ||= reply === 'held'
@@ -371,7 +371,7 @@ class Renewals {
     const due = [...this.#loads].filter((load) => !load.isRenewing && !load.flight.isSuperseded)
     for (const load of due) load.isRenewing = true
     const commands = due.map(({ lease, flight }) => lease.renewal(packTags(flight.tags)))
-    void sendLeases(context.engine, commands, settings.call.timeoutMs, (reply, at) => {
+    void sendLeases(context.engine, commands, { ...settings.call, admission: 'bypasses' }, (reply, at) => {
       const load = due[at] as Load
       load.isRenewing = false
       if (reply !== 'condition-failed' || !this.#loads.has(load)) return
@@ -387,7 +387,7 @@ function fail(request: LoadRequest, loads: readonly Load[], error: unknown, caus
   const { settings } = request
   const { engine } = request.context
   const releases = loads.filter(({ lease }) => lease.isRecorded).map(({ lease }) => lease.release(undefined))
-  void sendLeases(engine, releases, settings.call.timeoutMs)
+  void sendLeases(engine, releases, settings.call)
   const stale = loads.filter(({ canServeStale }) => canServeStale)
   if (settings.errorBackoffMs > 0)
     for (const { command, version } of stale) request.context.loads.noteFailure(command, version as Version)
@@ -463,7 +463,7 @@ async function store(request: LoadRequest, loaded: readonly Loaded[]): Promise<v
   const sentAt = nextTime()
   const results = await engine.stepAll(
     commands,
-    { timeoutMs: settings.call.timeoutMs, failOpen: true, signal: undefined },
+    { ...settings.call, signal: undefined, admission: 'waits' },
     {
       read: ({ type }) => type === 'created' || type === 'replaced',
       whenUnreachable: false,
@@ -510,7 +510,7 @@ async function release({ context: { engine }, settings }: LoadRequest, unstored:
   const commands = recorded.map(({ load, tags }) => load.lease.release(tags === 'unknown' ? undefined : tags))
   const covered = recorded.map((each) => isCovered(engine, each))
   const sentAt = nextTime()
-  await sendLeases(engine, commands, settings.call.timeoutMs, (reply, at) => {
+  await sendLeases(engine, commands, settings.call, (reply, at) => {
     const { load, tags } = recorded[at] as Loaded
     const areTagsChecked = tags === undefined || (tags !== 'unknown' && load.lease.checksTags)
     if (reply === 'accepted' && areTagsChecked && !covered[at]) load.flight.confirm(sentAt)

@@ -104,6 +104,6 @@ export class ReadLease implements RequestedLease {
     const condition = { type: 'lease', versions: [lease] } as const
     const command = { type: 'lease', cache, key, lease, condition, ttlMs: handOverMs, waitMs: 0 } as const
     this.#state = 'over'
-    void sendLeases(engine, [command], engine.settings.timeoutMs)
+    void sendLeases(engine, [command], engine.settings)
   }
 }

@@ -136,8 +136,9 @@ export class LockKey {
         const known = error instanceof RingholdError && !signal.aborted ? error : undefined
         if (known?.code === 'RINGHOLD_NOT_A_LOCK') throw error
         if (known?.code === 'RINGHOLD_TOO_FEW_COPIES') await this.release(id, known.facts.version)
-        else if (result !== undefined) this.abandon(id)
-        else if (known?.executed !== 'no') this.abandon(id, sentMs + this.settings.timeoutMs)
+        else if (result !== undefined || (known?.code === 'RINGHOLD_TIMEOUT' && known.executed !== 'no'))
+          this.abandon(id)
+        else if (known?.executed !== 'no') this.abandon(id, clock.now() + this.settings.timeoutMs)
         throw error
       }
     }
@@ -255,6 +256,7 @@ export class LockKey {
   }
 
   #call(signal: AbortSignal | undefined, isUrgent = true): CallSettings {
-    return { timeoutMs: this.settings.timeoutMs, signal, failOpen: false, isUrgent }
+    const { timeoutMs, hasDefaultTimeout } = this.settings
+    return { timeoutMs, hasDefaultTimeout, signal, failOpen: false, isUrgent }
   }
 }

@@ -7,6 +7,7 @@ import type { RingholdError } from '../protocol/index.ts'
 export interface LockSettings {
   readonly ttlMs: number
   readonly timeoutMs: number
+  readonly hasDefaultTimeout?: boolean | undefined
   readonly minCopies: number | undefined
 }
 

@@ -59,14 +59,14 @@ export async function withLock<T>(
 ): Promise<LockResult<T>> {
   if (typeof job !== 'function') throw badOption('`withLock` requires a function to run while it holds the lock')
   checkNames(options, lockNames, 'withLock')
-  const { timeoutMs, signal } = givenSettings(options, context.settings)
+  const { timeoutMs, hasDefaultTimeout, signal } = givenSettings(options, context.settings)
   const { ttlMs = defaultTtlMs, waitMs = 0 } = options
   const minCopies = minCopiesOf(options)
   checkTtlMs(ttlMs, Date.now)
   checkTimeoutMs(ttlMs, 'ttlMs')
   if (waitMs !== 0) checkTimeoutMs(waitMs, 'waitMs')
   const { engine, locks } = context
-  const lock = new LockKey(context, key, { ttlMs, timeoutMs, minCopies })
+  const lock = new LockKey(context, key, { ttlMs, timeoutMs, hasDefaultTimeout, minCopies })
   signal?.throwIfAborted()
 
   const abort = new AbortController()

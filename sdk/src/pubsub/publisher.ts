@@ -7,6 +7,8 @@
  * first message (Go-Back-N). Messages also go to a new connection only after the previous one has answered all of its
  * own, or has closed.
  */
+import { backlogBytesMax, backlogCallsMax } from '../call/backlog.ts'
+import { Bursts, type Job } from '../call/bursts.ts'
 import { InFlightLimit } from '../call/in-flight-limit.ts'
 import type { CallSettings } from '../call-options.ts'
 import type { Encoded } from '../codecs/codec.ts'
@@ -17,7 +19,7 @@ import type { Deadlines, Timed } from '../time/deadlines.ts'
 import type { Runtime, Timer } from '../time/timers.ts'
 import type { Link, Request } from './link.ts'
 
-/** How many messages may wait in the queue, besides the `inFlightMax` that are in flight. */
+/** How many messages may wait in the queue, besides the `inFlightMax` that are in flight. A burst can have more. */
 export const queuedMessagesMax = 100_000
 /** The shortest wait after a refusal, so that a high rate limit lets many messages through in each round. */
 const retryMs = 20
@@ -42,21 +44,26 @@ export class Publisher {
   /** The latest refusal on the current connection, until the queue is empty. */
   refusal: RingholdError | undefined
   readonly #inFlightMax: number
+  readonly #inFlightBytesMax: number
+  readonly #bursts: Bursts
   #first: Publish | undefined
   #next: Publish | undefined
   #last: Publish | undefined
   /** The connection that has the messages in flight. */
   #link: Link | undefined
   #inFlight = 0
+  #inFlightBytes = 0
   /** How many messages may be in flight. After a refusal, it starts at 1 and grows with each accepted message. */
   #window: number
   /** Whether the node has refused a message, and the queue has not started again. */
   #isStopped = false
   #retryTimer: Timer | undefined
 
-  constructor(host: PublisherHost, { inFlightMax, inFlightBytesMax }: Settings) {
+  constructor(host: PublisherHost, { inFlightMax, inFlightBytesMax, explicitLimits, timeoutMs }: Settings) {
     this.host = host
-    this.limit = new InFlightLimit(host.runtime, inFlightMax + queuedMessagesMax, inFlightBytesMax)
+    this.limit = new InFlightLimit(host.runtime, inFlightMax + queuedMessagesMax, inFlightBytesMax, explicitLimits)
+    this.#bursts = new Bursts({ ...host, timeoutMs, unfinished: () => this.limit })
+    this.#inFlightBytesMax = inFlightBytesMax
     this.#inFlightMax = inFlightMax
     this.#window = inFlightMax
   }
@@ -70,11 +77,22 @@ export class Publisher {
     return new Promise((resolve, reject) => {
       settings.signal?.throwIfAborted()
       const publish = new Publish(this, channel, encoded, settings, resolve, reject)
-      if (!this.limit.hasCapacityFor(publish.bytes)) return publish.fail(this.limit.refusal())
+      const job = this.limit.calls === 0 ? undefined : this.#bursts.count(publish.bytes)
+      if (!this.#admits(publish.bytes)) {
+        this.#bursts.refused()
+        return publish.fail(this.limit.refusal())
+      }
       this.#append(publish)
-      publish.begin()
+      publish.begin(job)
       this.resume()
     })
+  }
+
+  #admits(bytes: number): boolean {
+    const { limit } = this
+    if (limit.hasCapacityFor(bytes)) return true
+    const fits = limit.calls < backlogCallsMax && limit.bytes + bytes <= backlogBytesMax
+    return fits && this.#bursts.isBursting && !limit.exceedsExplicit(1, bytes)
   }
 
   /** Sends the waiting messages, as far as that is possible now. */
@@ -90,7 +108,9 @@ export class Publisher {
     }
     while (!this.#isStopped && this.#next !== undefined && this.#inFlight < this.#window) {
       const publish = this.#next
+      if (this.#inFlightBytes > this.#inFlightBytesMax) return
       this.#next = publish.behind
+      this.#inFlightBytes += publish.bytes
       this.#inFlight++
       publish.isSent = true
       link.publish(publish)
@@ -123,6 +143,7 @@ export class Publisher {
   /** For a message: handles the node's reply, or the loss of the connection. */
   complete(publish: Publish, result: number | RingholdError): void {
     this.#inFlight--
+    this.#inFlightBytes -= publish.bytes
     if (typeof result !== 'number' && result.retryable && result.executed === 'no') {
       this.#isStopped = true
       this.refusal = result
@@ -207,6 +228,7 @@ class Publish implements Publishing, Request, Timed {
   readonly #resolve: (receivers: number) => void
   readonly #reject: (reason: unknown) => void
   #onAbort: (() => void) | undefined
+  #job: Job | undefined
 
   constructor(
     publisher: Publisher,
@@ -230,7 +252,8 @@ class Publish implements Publishing, Request, Timed {
     return this.#settings.failOpen
   }
 
-  begin(): void {
+  begin(job: Job | undefined): void {
+    this.#job = job
     const { timeoutMs, signal } = this.#settings
     const { deadlines, runtime } = this.#publisher.host
     deadlines.add(this, timeoutMs, runtime.now())
@@ -247,6 +270,13 @@ class Publish implements Publishing, Request, Timed {
     this.#publisher.complete(this, result)
   }
 
+  graceMs(): number {
+    const { host, refusal } = this.#publisher
+    const { timeoutMs, hasDefaultTimeout } = this.#settings
+    if (this.#job === undefined || refusal?.code === 'RINGHOLD_QUOTA_EXCEEDED') return 0
+    return host.deadlines.graceMs(this.#job.restartMs(hasDefaultTimeout), timeoutMs)
+  }
+
   expire(): void {
     const { host, refusal } = this.#publisher
     this.#leave()
@@ -254,6 +284,7 @@ class Publish implements Publishing, Request, Timed {
   }
 
   succeed(receivers: number): void {
+    this.#job?.answered(this.#publisher.host.deadlines.tickedMs)
     if (this.#end()) this.#resolve(receivers)
   }
 

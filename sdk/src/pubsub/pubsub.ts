@@ -82,7 +82,8 @@ export class PubSub implements AdapterAccess, Feature {
     const { runtime, settings, deadlines } = engine
     this.#backoff = new Waiters(runtime)
     this.#engine = engine
-    this.#defaults = { timeoutMs: settings.timeoutMs, failOpen: settings.failOpen, signal: undefined }
+    const { timeoutMs, hasDefaultTimeout } = settings
+    this.#defaults = { timeoutMs, hasDefaultTimeout, failOpen: settings.failOpen, signal: undefined }
     this.#topics = new Topics(runtime, settings.inFlightBytesMax, () => this.#moveIfLeaving())
     const link = () => {
       if (this.#link === undefined) this.#connect()

@@ -44,6 +44,8 @@ export interface TimedClient {
 
 export interface TimeLimit {
   readonly timeoutMs: number
+  /** Returns the time that the work has left although its timeout has passed. Default: none. */
+  readonly graceMs?: () => number
   /** An optional signal with which the caller can abort the work before it times out. */
   readonly signal?: AbortSignal | undefined
   /** Returns the detail message for the RINGHOLD_TIMEOUT error. */
@@ -81,7 +83,7 @@ export async function withTimeout<T>(
     if (!client.isDestroyed) timeOut()
     else if (limit.needsClient) abort(new RingholdError('RINGHOLD_CLOSED', { executed: limit.executed }))
     else timer = client.runtime.setTimeout(timeOut, Math.max(0, begunMs + timeoutMs - client.runtime.now())).unref()
-  })
+  }, limit.graceMs)
   const leave = () => abort(signal?.reason)
   client.deadlines.add(alarm, timeoutMs, begunMs)
   try {

@@ -27,6 +27,8 @@ export interface Timed {
   later: Timed | undefined
   /** Called once when the deadline passes. */
   expire(): void
+  /** Returns the time that the item has left whatever its deadline, because the work before it is moving. */
+  graceMs?: (() => number) | undefined
   /** Called repeatedly once the item has been waiting for `slowMs`, or for half of its timeout. */
   slow?(): void
 }
@@ -56,13 +58,17 @@ export class Alarm implements Timed {
   earlier: Timed | undefined = undefined
   later: Timed | undefined = undefined
   readonly expire: () => void
+  readonly graceMs: Timed['graceMs']
 
-  constructor(expire: () => void) {
+  constructor(expire: () => void, graceMs?: Timed['graceMs']) {
+    this.graceMs = graceMs
     this.expire = expire
   }
 }
 
 export class Deadlines {
+  /** The time of the latest tick, on the clock of the deadlines. It is a timestamp for `graceMs` that costs nothing. */
+  tickedMs = 0
   readonly #lists = new Map<number, List>()
   /** The most recently used list. It saves a map lookup, because nearly all calls of a client have the same timeout. */
   #last: List | undefined
@@ -95,6 +101,22 @@ export class Deadlines {
     return Math.max(0, dueMs - this.#clock.at(nowMs))
   }
 
+  /** Returns what is left of a timeout that has restarted when `tickedMs` had the given value. */
+  graceMs(restartMs: number, timeoutMs: number): number {
+    if (restartMs === this.tickedMs) return timeoutMs
+    return Math.max(0, Math.floor(restartMs + timeoutMs - this.#clock.at(this.#runtime.now())))
+  }
+
+  /** Postpones an item's deadline to the end of its grace, and returns whether that is later. */
+  extend(timed: Timed): boolean {
+    const graceMs = timed.graceMs?.() ?? 0
+    const nowMs = this.#runtime.now()
+    if (graceMs <= this.leftMsOf(timed, nowMs)) return false
+    this.remove(timed)
+    this.add(timed, graceMs, nowMs)
+    return true
+  }
+
   /** Cancels an item's deadline. It does nothing if the item has already expired or been removed. */
   remove(timed: Timed): void {
     const { earlier, later } = timed
@@ -120,6 +142,7 @@ export class Deadlines {
     if (this.#timer === undefined) {
       this.#clock = new AwakeClock(begunMs, stallMs)
       this.#lastTickMs = Number.NEGATIVE_INFINITY
+      this.tickedMs = begunMs
       this.#timer = this.#runtime.setInterval(() => this.#runtime.setImmediate(() => this.#tick()), tickMs)
     }
     return list
@@ -138,7 +161,7 @@ export class Deadlines {
       // expire.
       if (this.#last === list) this.#last = undefined
     }
-    this.#lastTickMs = clockMs
+    this.tickedMs = this.#lastTickMs = clockMs
     if (this.#lists.size > 0) return
     this.#runtime.clearInterval(this.#timer)
     this.#timer = undefined
@@ -167,7 +190,7 @@ export class Deadlines {
     while (list.later !== list && list.later.dueMs <= clockMs) {
       const first = list.later
       this.remove(first)
-      first.expire()
+      if (clockMs === Number.POSITIVE_INFINITY || !this.extend(first)) first.expire()
       if (first === last) return
     }
   }

@@ -52,7 +52,7 @@ export class Turn {
   }
 
   /** Gives up the turn or the place, for an update that ends without a write. */
-  release(timeoutMs: number): void {
-    if (this.isSupported) void sendLeases(this.#engine, [this.#release], timeoutMs)
+  release(call: CallSettings): void {
+    if (this.isSupported) void sendLeases(this.#engine, [this.#release], call)
   }
 }

@@ -93,7 +93,10 @@ export async function update<T>(
     const wait = isHeldUp(engine.runtime, queue, call) ? ', while other writes of the key went first' : ''
     return `the update timed out after ${call.timeoutMs} ms and ${round.conflicts} conflicts with other writes to the key${wait}`
   }
+  const { deadlines } = engine
+  const { job } = engine.bursts
   const limit: TimeLimit = {
+    graceMs: () => (call.hasDefaultTimeout ? deadlines.graceMs(job.burstsMs, call.timeoutMs) : 0),
     timeoutMs: call.timeoutMs,
     signal: call.signal,
     timeoutDetail,
@@ -111,7 +114,9 @@ export async function update<T>(
   try {
     const result = withTimeout(engine, work, limit)
     if (Task.isAnyRunning) await checkForDeadlock(engine.runtime, round, result)
-    return await result
+    const value = await result
+    job.answered(deadlines.tickedMs)
+    return value
   } catch (error) {
     if (round.isComputing) throw error
     const isTimeout = error instanceof RingholdError && error.code === 'RINGHOLD_TIMEOUT'
@@ -128,7 +133,7 @@ export async function update<T>(
     if (validator === undefined || value === undefined) return value
     return (await validator.outputOfWritten(setCommand(target, key, value, options), call)) as T
   } finally {
-    round.turn?.release(call.timeoutMs)
+    round.turn?.release(call)
   }
 }
 

@@ -71,17 +71,11 @@ test('a call that is begun or sent twice still gets its one result', async (t) =
   const { client, lastCall } = await watchedClient(t)
   const stored = client.set('a', 1)
   const call = lastCall()
-  const rejections: unknown[] = []
   const broken = await brokenInvariantsOf(() => {
-    call.begin(
-      call.settings,
-      () => t.fail('the second start succeeded'),
-      (error) => rejections.push(error),
-    )
+    call.begin(undefined)
     call.send(call.endpoint as Endpoint)
   })
   t.strictSame(broken, ['a call begins once', 'no call goes from sent to sent'])
-  t.match(rejections, [{ code: 'RINGHOLD_INTERNAL' }])
   t.match(await stored, { stored: true })
   t.match(client.stats(), { requests: 1, inFlight: 0, inFlightBytes: 0 })
 })

@@ -1,6 +1,6 @@
 import { inspect } from 'node:util'
 import { test } from 'tap'
-import { multiKeyInFlightMax } from '#sdk/call/multi-key-call.js'
+import { jobInFlightMax } from '#sdk/call/backlog.js'
 import { Ringhold, RingholdPartialError } from '#sdk/index.js'
 import { RingholdError } from '#sdk/protocol/index.js'
 import { patienceMs } from '#support/until.js'
@@ -108,7 +108,7 @@ testEachTransport('a large call is sent in batches and reports its progress', as
   const progress: string[] = []
   const entries = Array.from({ length: 2_500 }, (_, index) => [`key-${index}`, index] as const)
   await cache.setMany(entries, { onProgress: ({ done, total }) => progress.push(`${done}/${total}`) })
-  t.equal(most, multiKeyInFlightMax)
+  t.equal(most, jobInFlightMax)
   t.strictSame(progress, ['1000/2500', '2000/2500', '2500/2500'])
 })
 
@@ -204,7 +204,7 @@ testEachTransport('modifying the ifVersion array after the call has no effect', 
   t.match(once, [{ stored: true }])
 })
 
-const manyKeys = Array.from({ length: 3 * multiKeyInFlightMax }, (_, index) => `key-${index}`)
+const manyKeys = Array.from({ length: 3 * jobInFlightMax }, (_, index) => `key-${index}`)
 
 /** Returns the error of a multi-key call that must fail partly. */
 function partialErrorOf(call: Promise<unknown>): Promise<RingholdPartialError> {
@@ -222,9 +222,9 @@ testEachTransport('a large call to a silent node ends with its first timeout', a
   fleet.node('node-1').onCommand = () => ++commands > answered
   const { failures } = await partialErrorOf(cache.deleteMany(manyKeys, { timeoutMs: 1_000 }))
   t.equal(failures.size, manyKeys.length - answered)
-  t.ok(cache.stats().timeouts <= multiKeyInFlightMax, 'only the keys that were sent first wait for their deadline')
+  t.ok(cache.stats().timeouts <= jobInFlightMax, 'only the keys that were sent first wait for their deadline')
   t.match(failures.get('key-500'), { code: 'RINGHOLD_TIMEOUT', executed: 'unknown' })
-  t.match(failures.get(`key-${multiKeyInFlightMax}`), { code: 'RINGHOLD_TIMEOUT', executed: 'unknown' })
+  t.match(failures.get(`key-${jobInFlightMax}`), { code: 'RINGHOLD_TIMEOUT', executed: 'unknown' })
   t.match(failures.get(manyKeys.at(-1) as string), { code: 'RINGHOLD_TIMEOUT', executed: 'no' })
   t.equal(cache.stats().inFlight, 0)
 })

@@ -1,7 +1,7 @@
 /** Tests which error a call ends with when nodes keep refusing it. */
 import { test } from 'tap'
 import { Retries } from '#node/replication/commands/retries.js'
-import { multiKeyInFlightMax } from '#sdk/call/multi-key-call.js'
+import { jobInFlightMax } from '#sdk/call/backlog.js'
 import { Ringhold, RingholdError } from '#sdk/index.js'
 import { errorOf, problemOf } from '#sdk/protocol/index.js'
 import { patienceMs, until } from '#support/until.js'
@@ -21,7 +21,7 @@ test('a call that the rate limit delays until its deadline rejects with RINGHOLD
     t.teardown(() => cache.destroy())
     await cache.get('warm')
     const refused = { code, executed: 'no', retryable: true, message: /"shop" is limited/ }
-    const keys = Array.from({ length: multiKeyInFlightMax + 1 }, (_, at) => `key-${at}`)
+    const keys = Array.from({ length: jobInFlightMax + 1 }, (_, at) => `key-${at}`)
     const failures = await cache.getMany(keys, short).catch((error) => error.failures)
     t.strictSame(
       [failures.size, new Set([...failures.values()].map(({ code }) => code))],

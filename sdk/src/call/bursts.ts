@@ -1,0 +1,171 @@
+/**
+ * Tells a burst from sustained overload. They need opposite answers: waiting completes a burst, but under overload it
+ * only adds latency and memory. The calls that start in one event-loop iteration are a job, and a large job is a burst.
+ *
+ *       calm ──a burst──► bursting ──the unfinished work keeps growing──► overloaded
+ *        │ ▲                 │                                             ▲ │
+ *        │ └─────────────────┴──── the work has fallen back ───────────────│─┘
+ *        └──────────────────────── a call is refused ──────────────────────┘
+ *
+ * Only a bursting client lets calls wait at its in-flight limit, and an overloaded one extends no timeouts.
+ */
+import type { Deadlines } from '../time/deadlines.ts'
+import type { Runtime } from '../time/timers.ts'
+
+/** A job is a burst from this many calls or bytes. They are also the units in which unfinished work is measured. */
+export const burstCallsMin = 1_000
+export const burstBytesMin = 4_194_304
+/** The client is overloaded once its unfinished work has reached a new peak in more than this many periods. */
+export const growthPeriodsMax = 5
+const growthPeriodMs = 200
+/** The most unfinished work that counts as the client's usual load. */
+const usualWorkMax = 4
+/** How long the client must refuse nothing before an overload ends. */
+const recoveryMs = 1_000
+
+/** When a node last answered a call of a job, as the `tickedMs` of the client's deadlines. */
+interface Progress {
+  atMs: number
+}
+
+/** The calls that have started in one event-loop iteration, or the keys of one multi-key call among them. */
+export class Job {
+  readonly progress: Progress = { atMs: Number.NEGATIVE_INFINITY }
+  /** For a multi-key call, the job of its event-loop iteration. */
+  readonly parent: Job | undefined
+  isBurst = false
+  inFlight = 0
+  inFlightBytes = 0
+  /** The progress of the bursts behind which this job has started, or undefined if the client was overloaded. */
+  readonly #ahead: readonly Progress[] | undefined
+
+  constructor(ahead: readonly Progress[] | undefined, parent?: Job) {
+    this.#ahead = ahead
+    this.parent = parent
+  }
+
+  enter(bytes: number): void {
+    this.inFlight++
+    this.inFlightBytes += bytes
+  }
+
+  leave(bytes: number): void {
+    this.inFlight--
+    this.inFlightBytes -= bytes
+  }
+
+  answered(atMs: number): void {
+    this.progress.atMs = atMs
+    this.parent?.answered(atMs)
+  }
+
+  /** Returns the latest answer that restarts a call's timeout. An explicit timeout restarts only within a multi-key call. */
+  restartMs(hasDefaultTimeout: boolean | undefined): number {
+    if (this.parent !== undefined) return Math.max(this.progress.atMs, this.parent.restartMs(hasDefaultTimeout))
+    if (!hasDefaultTimeout || this.#ahead === undefined) return Number.NEGATIVE_INFINITY
+    return Math.max(this.progress.atMs, this.burstsMs)
+  }
+
+  /** The latest answer within a burst that this job is, or has started behind. */
+  get burstsMs(): number {
+    const own = this.isBurst ? this.progress.atMs : Number.NEGATIVE_INFINITY
+    return this.#ahead?.reduce((latest, { atMs }) => Math.max(latest, atMs), own) ?? own
+  }
+}
+
+export interface BurstsOptions {
+  readonly runtime: Pick<Runtime, 'now' | 'setImmediate'>
+  readonly deadlines: Pick<Deadlines, 'graceMs' | 'tickedMs'>
+  /** The client's timeout. A burst is forgotten when it has had no answer for this long. */
+  readonly timeoutMs: number
+  /** Returns the calls that are in flight or waiting. */
+  unfinished(): { readonly calls: number; readonly bytes: number }
+}
+
+export class Bursts {
+  readonly #options: BurstsOptions
+  #state: 'calm' | 'bursting' | 'overloaded' = 'calm'
+  /** The job of this event-loop iteration, its size, and the unfinished work before it. */
+  #job: Job | undefined
+  #calls = 0
+  #bytes = 0
+  #workBefore = 0
+  /** The recent bursts. Jobs share this array, so it is replaced instead of changed. */
+  #ahead: readonly Progress[] = []
+  #usualWork = 0
+  #peakWork = 0
+  #growthPeriods = 0
+  #grewMs = 0
+  #refusedMs = Number.NEGATIVE_INFINITY
+
+  constructor(options: BurstsOptions) {
+    this.#options = options
+  }
+
+  get isBursting(): boolean {
+    return this.#state === 'bursting'
+  }
+
+  /** The job of this event-loop iteration. */
+  get job(): Job {
+    return this.#job ?? this.#beginJob()
+  }
+
+  /** Adds a call to the job of this event-loop iteration, and returns that. */
+  count(bytes: number): Job {
+    const { job } = this
+    this.#bytes += bytes
+    const isLarge = ++this.#calls >= burstCallsMin || this.#bytes >= burstBytesMin
+    if (isLarge && !job.isBurst && this.#state !== 'overloaded') this.#beginBurst(job)
+    return job
+  }
+
+  /** Records that a call was refused because the client has too many. */
+  refused(): void {
+    if (this.#state === 'calm') this.#usualWork = usualWorkMax
+    this.#state = 'overloaded'
+    this.#refusedMs = this.#options.runtime.now()
+  }
+
+  get #work(): number {
+    const { calls, bytes } = this.#options.unfinished()
+    return Math.max(calls / burstCallsMin, bytes / burstBytesMin)
+  }
+
+  #beginJob(): Job {
+    const { runtime } = this.#options
+    this.#calls = this.#bytes = 0
+    this.#workBefore = this.#work
+    const hasFallen = this.#state !== 'calm' && this.#workBefore < this.#usualWork + 1
+    if (hasFallen && runtime.now() - this.#refusedMs >= recoveryMs) this.#state = 'calm'
+    runtime.setImmediate(this.#endJob)
+    this.#job = new Job(this.#state === 'overloaded' ? undefined : this.#ahead)
+    return this.#job
+  }
+
+  #beginBurst(job: Job): void {
+    job.isBurst = true
+    if (this.#state === 'bursting') return
+    this.#state = 'bursting'
+    this.#usualWork = Math.min(this.#workBefore, usualWorkMax)
+    this.#peakWork = this.#growthPeriods = 0
+  }
+
+  readonly #isRecent = ({ atMs }: Progress) => this.#options.deadlines.graceMs(atMs, this.#options.timeoutMs) > 0
+
+  readonly #endJob = (): void => {
+    const job = this.#job as Job
+    if (job.isBurst) {
+      // A burst counts as recent from its start, although no answer can have arrived yet.
+      job.answered(this.#options.deadlines.tickedMs)
+      this.#ahead = [...this.#ahead.filter(this.#isRecent), job.progress]
+    }
+    this.#job = undefined
+    if (this.#state !== 'bursting' || this.#work < this.#peakWork + 1) return
+    this.#peakWork = this.#work
+    const nowMs = this.#options.runtime.now()
+    if (this.#growthPeriods > 0 && nowMs - this.#grewMs < growthPeriodMs) return
+    this.#grewMs = nowMs
+    if (++this.#growthPeriods > growthPeriodsMax) this.#state = 'overloaded'
+  }
+}
