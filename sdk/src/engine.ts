@@ -15,7 +15,7 @@ import { LateDeletes } from './call/late-deletes.ts'
 import { executeMany } from './call/multi-key-call.ts'
 import { Recovery } from './call/recovery.ts'
 import { RetryBudget } from './call/retry-budget.ts'
-import { invalidateLate } from './call/tag-requests.ts'
+import { TagRequests } from './call/tag-requests.ts'
 import { WholeCalls } from './call/whole-calls.ts'
 import type { CallSettings } from './call-options.ts'
 import { decodeShared } from './codecs/codec.ts'
@@ -124,6 +124,7 @@ export class Engine implements CallParts {
   readonly wholeCalls: WholeCalls
   readonly delayed: DelayedCalls = new DelayedCalls(this)
   readonly recovery: Recovery = new Recovery(this)
+  readonly tagRequests: TagRequests = new TagRequests(this)
   readonly busyWait: BusyWait
   readonly near: NearCaches
   readonly refresher: TopologyRefresher
@@ -153,7 +154,7 @@ export class Engine implements CallParts {
       onChange: (change) => this.events.emit('lateDelete', change),
       isPaused: () => this.availability.isOutage,
       invalidate: (cache, tags) =>
-        this.near.clearing(cache, invalidateLate(this, cache, tags, this.#lateSettings), tags),
+        this.near.clearing(cache, this.tagRequests.sendLate(cache, tags, this.#lateSettings), tags),
       onInvalidation: (change) => this.events.emit('lateInvalidation', change),
       onLoss: (error) => this.events.report(error),
     })

@@ -4,7 +4,7 @@
  */
 
 import { type AnyNodeRequest, sendToAnyNode } from './call/plain-calls.ts'
-import { tagPathsOf } from './call/tag-requests.ts'
+import { tagListsOf } from './call/tag-requests.ts'
 import { type CallOptions, type CallSettings, strictSettingsOf } from './call-options.ts'
 import { storedPrefixesOf } from './commands.ts'
 import type { Engine } from './engine.ts'
@@ -89,7 +89,7 @@ export async function invalidate(
   options: CallOptions,
 ): Promise<void> {
   const settings = strictSettingsOf(options, context.settings)
-  const paths = tagPathsOf(context.cache, tags)
+  const paths = tagListsOf(tags)
   if (paths.length === 0) return
   await send(context, { command: 'invalidateTag', tags: [...tags] }, { method: 'POST', paths, settings })
 }
@@ -112,7 +112,8 @@ function pathOf({ cache }: ListingContext, what: string, query: Readonly<Record<
 
 /**
  * Runs one traced call, which requests the paths one after another, each with its own timeout. Returns the JSON body of
- * the last reply, or undefined if it has none or the request fails open.
+ * the last reply, or undefined if it has none or the request fails open. For an invalidation, the paths are only
+ * the lists of tags.
  */
 function send(
   { engine, cache }: ListingContext,
@@ -133,6 +134,7 @@ function send(
     try {
       if (multiKeyCalls !== undefined) await untilAborted(multiKeyCalls, given.signal)
       const settings = bursts === undefined ? given : await settingsAfter(engine, bursts, given)
+      if (tags !== undefined) return await engine.tagRequests.send({ cache, lists: paths, headers, settings })
       let body: unknown
       for (const path of paths) body = await sendToAnyNode(engine, { method, cache, path, headers, settings })
       return body
