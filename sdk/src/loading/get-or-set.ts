@@ -235,7 +235,7 @@ function readOf(context: LoadingCache, settings: LoadSettings, { command, reader
 
 function leave({ loads }: LoadingCache, { reader, found }: RequestedKey): void {
   loads.dropLease(reader, found === undefined)
-  loads.leave(reader)
+  loads.leave(reader, isWithin(found, 0))
 }
 
 /**
@@ -337,8 +337,10 @@ class Caller {
         if (this.#values.size === keys.length) return this.#values
         unresolved = unresolved.filter(({ key }) => !this.#values.has(key))
         for (const requested of unresolved) {
+          // Entering first keeps the key's count of fruitless waits.
+          const reader = loads.enter(requested.command)
           leave(context, requested)
-          requested.reader = loads.enter(requested.command)
+          requested.reader = reader
         }
         // Do not read a key again if its node was unreachable, because that would only delay loading it.
         await this.read(unresolved.filter(({ found }) => found !== 'unreachable'))

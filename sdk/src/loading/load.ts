@@ -184,7 +184,7 @@ async function leaseAndLoad(request: LoadRequest, loads: readonly Load[], renewa
   for (let mayWait = loads.length === 1; open.length > 0; mayWait = true) {
     const waiting = open.filter(needsLease)
     const sentMs = engine.runtime.now()
-    if (sentMs >= request.untilMs) for (const { lease } of waiting) lease.stopWaiting()
+    for (const { lease, flight } of waiting) if (sentMs >= request.untilMs || !flight.mayWait) lease.stopWaiting()
     // Only the first `jobInFlightMax` lease requests may wait at the node for another client's lease. Later
     // requests are sent only after those have ended, so their waits would add up.
     const commands = waiting.map(({ lease }, at) => lease.request(loadMs, mayWait && at < jobInFlightMax))

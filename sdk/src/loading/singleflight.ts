@@ -46,6 +46,12 @@ export const changed: LoadResult = { type: 'changed' }
 /** The maximum number of keys for which a client remembers a failed load, for `errorBackoffMs`. */
 export const failedLoadsMax = 10_000
 
+/**
+ * The most loads of a key by other clients that a client waits for without getting a value. It then loads the key
+ * without waiting. With one, a single invalidation during a load would cause a stampede.
+ */
+export const fruitlessWaitsMax = 2
+
 /** A logical clock that orders calls and loads. All clients in the process share it. */
 let clock = 0
 
@@ -72,9 +78,12 @@ export class Flight {
   #confirmedAt: number | undefined
   /** Resolves when `#confirmedAt` is known. Only a call that begins during the load needs it. */
   #confirmed: Deferred<void> | undefined
-  readonly #onEnd: () => void
+  /** Whether the load waits for another client that holds the lease. */
+  readonly mayWait: boolean
+  readonly #onEnd: (result: LoadResult) => void
 
-  constructor(tags: readonly string[], onEnd: () => void) {
+  constructor(tags: readonly string[], mayWait: boolean, onEnd: (result: LoadResult) => void) {
+    this.mayWait = mayWait
     this.tags = tags
     this.#onEnd = onEnd
   }
@@ -106,7 +115,7 @@ export class Flight {
    * which releases the calls that began during the load.
    */
   end(result: LoadResult): void {
-    if (!this.hasEnded) this.#onEnd()
+    if (!this.hasEnded) this.#onEnd(result)
     this.task.delegate = undefined
     this.endedAt = Math.min(this.endedAt, nextTime())
     this.#result.resolve(result)
@@ -149,6 +158,8 @@ export interface RequestedLease extends Leasing {
 interface Readers {
   readonly id: string
   count: number
+  /** How often the key has changed while these callers waited for another client, since one of them last found it. */
+  fruitlessWaits: number
   flight: Flight | undefined
   /** The lease that one of the readers has requested with its read, until a load takes it or that reader drops it. */
   lease: RequestedLease | undefined
@@ -181,12 +192,13 @@ export class Loads {
   /** Registers a reader of a key. The caller must call `leave` when it has finished. */
   enter(key: KeyOfCache): Reader {
     const id = keyIdOf(key)
-    const readers = this.#keys.get(id) ?? { id, count: 0, flight: undefined, lease: undefined }
+    const readers = this.#keys.get(id) ?? { id, count: 0, fruitlessWaits: 0, flight: undefined, lease: undefined }
     if (readers.count++ === 0) this.#keys.set(id, readers)
     return { readers, enteredAt: nextTime(), lease: undefined }
   }
 
-  leave({ readers }: Pick<Reader, 'readers'>): void {
+  leave({ readers }: Pick<Reader, 'readers'>, hasFound = false): void {
+    if (hasFound) readers.fruitlessWaits = 0
     if (--readers.count === 0) this.#keys.delete(readers.id)
   }
 
@@ -223,7 +235,10 @@ export class Loads {
 
   /** Registers a new load of the reader's key. The caller must run the load and end it. */
   begin({ readers }: Reader, tags: readonly string[]): Flight {
-    const flight = new Flight(tags, () => this.leave({ readers }))
+    const flight = new Flight(tags, readers.fruitlessWaits < fruitlessWaitsMax, (result) => {
+      if (result === changed) readers.fruitlessWaits++
+      this.leave({ readers })
+    })
     readers.count++
     readers.flight = flight
     return flight

@@ -11,7 +11,8 @@
  * to the queue and leave in smaller requests.
  *
  * A node lets a command wait only if its request says so, because all replies leave together. The wait for a lock gets
- * such a request of its own, on at most half of the sockets. Other waits become polls.
+ * such a request of its own, on at most half of the sockets. So does the wait for a load, on at most a quarter, because a
+ * poll cannot see that one load has ended and the next has begun. Other waits become polls.
  */
 
 import {
@@ -243,9 +244,10 @@ export class PostTransport implements Transport {
     return true
   }
 
-  /** Removes from the queue a request for a lock's turn that wants to wait, and may be sent now. */
+  /** Removes from the queue a request for a lock or a load that wants to wait, and may be sent now. */
   #takeWaiter(): Attempt[] | undefined {
-    const at = this.#queue.findIndex((each) => waitsForLock(each) && !this.#keys.mustWait(each, this))
+    const hasSpare = 4 * (this.#waiters + 1) <= this.#options.connectionsMax
+    const at = this.#queue.findIndex((each) => mayWait(each, hasSpare) && !this.#keys.mustWait(each, this))
     return at < 0 ? undefined : this.#queue.splice(at, 1)
   }
 }
@@ -445,8 +447,9 @@ export class KeysInFlight {
   }
 }
 
-function waitsForLock({ command }: Attempt): boolean {
-  return command.type === 'lease' && command.waitMs > 0 && isLockTurn(command.condition)
+function mayWait({ command }: Attempt, evenForLoad: boolean): boolean {
+  if (command.type !== 'lease' || command.waitMs === 0) return false
+  return isLockTurn(command.condition) || (evenForLoad && command.condition?.type === 'absent')
 }
 
 function isWrite({ command }: Attempt): boolean {
