@@ -49,6 +49,7 @@ import { AddressCheck } from './transport/address-check.ts'
 import { type Connection, type ConnectionOptions, openConnection } from './transport/connection.ts'
 import { type Authenticator, Credentials, fleetHeadersOf } from './transport/credentials.ts'
 import { loadUndici } from './transport/http-pools.ts'
+import { NameLookups } from './transport/name-lookups.ts'
 import { BusyWait } from './tuning/busy-wait.ts'
 import { keepTicksFast } from './tuning/ticks.ts'
 
@@ -125,6 +126,7 @@ export class Engine implements CallParts {
   readonly delayed: DelayedCalls = new DelayedCalls(this)
   readonly recovery: Recovery = new Recovery(this)
   readonly tagRequests: TagRequests = new TagRequests(this)
+  readonly lookups: NameLookups | undefined
   readonly busyWait: BusyWait
   readonly near: NearCaches
   readonly refresher: TopologyRefresher
@@ -167,6 +169,9 @@ export class Engine implements CallParts {
     const probe = () => this.refresher.refresh()
     this.availability = new Availability({ runtime, probe, onAway: (isAway) => this.#onAway(isAway) })
     const shared = { runtime, seeds, availability: this.availability, deadlines: this.deadlines }
+    const onLateAnswer = (host: string) => this.#connectTo(host)
+    if (settings.hasDefaultConnectTimeout)
+      this.lookups = new NameLookups({ ...shared, slowMs: connectTimeoutMs / 2, onLateAnswer })
     this.fleet = new Fleet({
       ...shared,
       addressMap,
@@ -177,6 +182,7 @@ export class Engine implements CallParts {
     this.refresher = new TopologyRefresher({
       ...shared,
       fleet: this.fleet,
+      lookups: this.lookups,
       isSeedsOnly: settings.routing === 'forwarded',
       timeoutMs: connectTimeoutMs,
       checkIntervalMs,
@@ -236,6 +242,7 @@ export class Engine implements CallParts {
     // Every call will need undici, whose loading would otherwise compete with the first handshakes and their timeout.
     if (this.settings.transport === 'post') await loadUndici()
     await this.refresher.refresh()
+    if (!this.fleet.routes && !this.settings.failOpen) await this.refresher.afterSlowLookup()
     if (this.fleet.routes) return
     if (this.#isClosingOrClosed()) throw new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })
     if (!this.settings.failOpen) throw this.availability.fetchError
@@ -463,10 +470,22 @@ export class Engine implements CallParts {
     const { transport, streams, connectionsMax, connectTimeoutMs, tls, clientName } = this.settings
     const onRing = (ring: string) => this.refresher.noteRing(ring, url)
     const limits = { streams, connectionsMax, connectTimeoutMs, limits: this.limits, client: this.clientId }
-    const access = { credentials: this.credentialsFor(url, () => connection), tls, clientName }
+    const access = {
+      credentials: this.credentialsFor(url, () => connection),
+      tls,
+      clientName,
+      lookup: this.lookups?.lookup,
+    }
     const shared = { near: this.near, inFlight: this.inFlight, onRing }
     const connection: Connection = this.#openConnection({ url, transport, ...limits, ...access, ...shared, ...options })
     return connection
+  }
+
+  /** Connects to a host while its address is known, so that the next call need not wait for another slow lookup. */
+  #connectTo(host: string): void {
+    if (this.#isClosingOrClosed()) return
+    for (const { url, connection } of this.fleet.entrances())
+      if (connection.stream === undefined && new URL(url).hostname === host) connection.ping()
   }
 
   credentialsFor(url: string, connection = () => this.fleet.endpoint(url).connection): Authenticator {

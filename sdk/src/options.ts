@@ -47,7 +47,10 @@ export interface RingholdOptions {
    * depends on them. Default: 50.
    */
   readonly hedgeAfterMs?: number | undefined
-  /** The timeout in milliseconds for each new connection and each fetch of the topology. Default: 1,000. */
+  /**
+   * The timeout in milliseconds for each new connection and each fetch of the topology. Default: 1,000, besides up to
+   * ten seconds for a slow name lookup.
+   */
   readonly connectTimeoutMs?: number | undefined
   /**
    * How often an idle client polls the topology, in milliseconds. It learns of most changes sooner, from replies.
@@ -134,6 +137,7 @@ export interface Settings {
   readonly hasDefaultTimeout: boolean
   readonly hedgeAfterMs: number
   readonly connectTimeoutMs: number
+  readonly hasDefaultConnectTimeout: boolean
   readonly checkIntervalMs: number
   readonly token: Token | undefined
   readonly tls: TlsOptions | undefined
@@ -231,6 +235,7 @@ export function settingsOf(options: RingholdOptions): Settings {
     hasDefaultTimeout: options.timeoutMs === undefined,
     hedgeAfterMs: numberOf(options, 'hedgeAfterMs'),
     connectTimeoutMs: numberOf(options, 'connectTimeoutMs'),
+    hasDefaultConnectTimeout: options.connectTimeoutMs === undefined,
     checkIntervalMs: numberOf(options, 'checkIntervalMs'),
     transport,
     clientName,

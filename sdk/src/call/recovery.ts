@@ -358,6 +358,8 @@ export class Recovery {
     const { fleet, refresher, availability } = this.#parts
     void refresher.refresh()
     if (!availability.hasFreshError) await refresher.refreshed.wait()
+    const lookup = fleet.routes || isOptional(call.settings) ? undefined : refresher.afterSlowLookup()
+    if (lookup !== undefined) await lookup
     if (fleet.routes !== undefined) return true
     if (!call.hasEnded) call.end(availability.fetchError)
     return false

@@ -14,6 +14,7 @@ import { RingholdError, type Topology } from '../protocol/index.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
 import { type Runtime, type Timer, Waiters } from '../time/timers.ts'
 import type { TopologyAnswer } from '../transport/connection.ts'
+import { lookupMsMax, type NameLookups } from '../transport/name-lookups.ts'
 import type { Availability } from './availability.ts'
 import { type Candidate, FleetSearch, type FleetSearchOptions, shuffled } from './fleet-search.ts'
 import { isSameFleet } from './identity.ts'
@@ -36,6 +37,7 @@ export interface TopologyRefresherOptions extends FleetSearchOptions {
   readonly availability: Availability
   readonly deadlines: Deadlines
   readonly timeoutMs: number
+  readonly lookups?: NameLookups | undefined
   /** Called when the ring has changed. `before` is undefined for the first topology. */
   onRing(routes: Routes, before: Routes | undefined): void
   /** Called after each successful fetch, before the calls that wait for it go on. */
@@ -61,6 +63,7 @@ export class TopologyRefresher {
   /** How long the last fetch took, in milliseconds. */
   lastFetchMs = 0
   #flight: Promise<void> | undefined
+  #afterSlowLookup: Promise<void> | undefined
   #preferred: string | undefined
   #source: TopologySource | undefined
   #lastEndMs = Number.NEGATIVE_INFINITY
@@ -102,7 +105,11 @@ export class TopologyRefresher {
   /** Returns the topology at one address without adopting it, or undefined unless the client's fleet answers there. */
   async probeOwn(url: string): Promise<Topology | undefined> {
     const { identity } = this.#options.fleet
-    const topology = identity && (await this.#search.probe(url, identity.id))
+    const { lookups } = this.#options
+    const sinceMs = this.#runtime.now()
+    let topology = identity && (await this.#search.probe(url, identity.id))
+    if (!topology && !this.#isStopped && lookups?.mayBeSlow && (await lookups.whenAnswered([url], sinceMs)))
+      topology = identity && (await this.#search.probe(url, identity.id))
     return identity && topology && isSameFleet(identity, topology) ? topology : undefined
   }
 
@@ -130,6 +137,25 @@ export class TopologyRefresher {
       this.refreshed.notify()
     })
     return this.#flight
+  }
+
+  /**
+   * Waits for the first topology if the lookup of a seed's name has outlasted the last fetch. Resolves when the client
+   * has a topology, or when that lookup or the fetch after it has failed.
+   */
+  afterSlowLookup(): Promise<void> | undefined {
+    const { lookups, seeds, fleet, timeoutMs } = this.#options
+    if (this.#isStopped || !lookups?.mayBeSlow || this.lastFetchMs < timeoutMs) return undefined
+    const fetchAgain = async () => {
+      if (!(await lookups.whenAnswered(seeds, this.#lastEndMs - this.lastFetchMs))) return
+      // A fetch in flight may have too little time left.
+      await this.#flight
+      if (fleet.routes === undefined) await this.refresh()
+    }
+    this.#afterSlowLookup ??= Promise.race([fetchAgain(), this.changed.wait(2 * lookupMsMax)]).finally(() => {
+      this.#afterSlowLookup = undefined
+    })
+    return this.#afterSlowLookup
   }
 
   /** Starts a fetch after a call has got no response, to find out whether the other nodes respond. */

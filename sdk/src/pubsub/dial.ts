@@ -49,7 +49,14 @@ async function open(engine: Engine, url: string, signal: AbortSignal): Promise<U
   const { fleet, refresher, settings } = engine
   const { connectTimeoutMs, tls } = settings
   const credentials = engine.credentialsFor(url)
-  const request = { protocol: channelProtocol, connectTimeoutMs, signal, tls, reusesChunks: true }
+  const request = {
+    protocol: channelProtocol,
+    connectTimeoutMs,
+    signal,
+    tls,
+    lookup: engine.lookups?.lookup,
+    reusesChunks: true,
+  }
   const upgraded = await upgradeWith(credentials, url, request)
   if (upgraded.type !== 'upgraded') return upgraded
   if (fleet.identity?.id !== undefined && upgraded.headers[headerNames.fleetId] === fleet.identity.id) return upgraded

@@ -6,6 +6,8 @@
  *                   │        │    └─► fail(failure)         the node returned an error, or the connection broke
  *                   └────────┴──────► cancelled             by the caller
  */
+
+import type { LookupFunction } from 'node:net'
 import {
   type Command,
   capabilities,
@@ -92,6 +94,8 @@ export interface TransportOptions {
   /** The node's URL, with any path prefix and without a trailing slash. */
   readonly url: string
   readonly connectTimeoutMs: number
+  /** Resolves host names. Default: `dns.lookup`. */
+  readonly lookup?: LookupFunction | undefined
   readonly limits: Limits
   /** Supplies the access token. Default: no token is sent. */
   readonly credentials?: Authenticator | undefined

@@ -3,6 +3,7 @@
  * longer to load than the rest of the SDK. All other requests therefore use the client of Node.js.
  */
 import type { Agent, ClientRequest } from 'node:http'
+import type { LookupFunction } from 'node:net'
 import type { Pool } from 'undici'
 import { type HttpReply, RingholdError } from '../protocol/index.ts'
 import { soon, systemRuntime, type Timer, Waiters } from '../time/timers.ts'
@@ -48,6 +49,8 @@ export interface HttpPool {
 export interface PoolOptions {
   readonly url: string
   readonly connectTimeoutMs: number
+  /** Resolves host names. Default: `dns.lookup`. */
+  readonly lookup?: LookupFunction | undefined
   readonly tls?: TlsOptions | undefined
 }
 
@@ -131,9 +134,13 @@ export class UndiciPool implements HttpPool {
   async #open(): Promise<Pool | RingholdError> {
     const Pool = await loadUndici()
     if (Pool instanceof RingholdError) return Pool
-    const { url, connectTimeoutMs, tls } = this.#options
+    const { url, connectTimeoutMs, tls, lookup } = this.#options
     // Disable undici's coarse response timeouts, because each call has its own exact deadline.
-    const timeouts = { connect: { timeout: connectTimeoutMs, ...tls }, headersTimeout: 0, bodyTimeout: 0 }
+    const timeouts = {
+      connect: { timeout: connectTimeoutMs, ...(lookup && { lookup }), ...tls },
+      headersTimeout: 0,
+      bodyTimeout: 0,
+    }
     const pool = new Pool(new URL(url).origin, { ...timeouts, connections: this.#connections })
     if (this.#isClosed) void pool.close()
     return pool
@@ -165,9 +172,9 @@ export class BuiltinPool implements HttpPool {
   }
 
   dispatch({ method, path, headers, body }: PoolRequest, handler: ResponseHandler): Abortable {
-    const { url, tls, connectTimeoutMs } = this.#options
+    const { url, tls, connectTimeoutMs, lookup } = this.#options
     // As a part of the URL, the path would lose a key or a tag that is "..".
-    const target = { method, headers, path: new URL(url).pathname.replace(/\/$/, '') + path }
+    const target = { method, headers, lookup, path: new URL(url).pathname.replace(/\/$/, '') + path }
     const client = builtinClientOf(url)
     const isTls = url.startsWith('https:')
     let current: ClientRequest | undefined

@@ -137,8 +137,8 @@ export class StreamTransport implements Transport {
   }
 
   #upgrade(): Promise<Upgraded> {
-    const { url, connectTimeoutMs, credentials, tls } = this.#options
-    const options = { connectTimeoutMs, signal: this.#abort.signal, reusesChunks: true, tls }
+    const { url, connectTimeoutMs, credentials, tls, lookup } = this.#options
+    const options = { connectTimeoutMs, signal: this.#abort.signal, reusesChunks: true, tls, lookup }
     return upgradeWith(credentials, url, options, this.#host.upgrade)
   }
 

@@ -2,6 +2,7 @@
 
 import { AsyncResource } from 'node:async_hooks'
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
+import type { LookupFunction } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
 import { errorOf, type RingholdError, upgradeProtocol } from '../protocol/index.ts'
@@ -43,6 +44,8 @@ export type Upgraded =
 
 export interface UpgradeOptions {
   readonly connectTimeoutMs: number
+  /** Resolves host names. Default: `dns.lookup`. */
+  readonly lookup?: LookupFunction | undefined
   /** The most that a stall of this process counts towards `connectTimeoutMs`. Default: all of it. */
   readonly stallMs?: number
   readonly signal: AbortSignal
@@ -134,7 +137,7 @@ async function authenticatedUpgrade(
 
 /** Connects to a node and upgrades the connection. Never rejects; a failure is returned as a result. */
 export function upgrade(url: string, options: UpgradeOptions): Promise<Upgraded> {
-  const { connectTimeoutMs, signal, headersOf, path = '/v1/stream', protocol = upgradeProtocol } = options
+  const { connectTimeoutMs, signal, lookup, headersOf, path = '/v1/stream', protocol = upgradeProtocol } = options
   const target = new URL(url.replace(/\/$/, '') + path)
   const client = builtinClientOf(target.href)
   const isTls = target.protocol === 'https:'
@@ -147,11 +150,11 @@ export function upgrade(url: string, options: UpgradeOptions): Promise<Upgraded>
             headers,
             signal,
             createConnection: ({ host, port }) => {
-              wire = new ReusedBufferSocket({ host: String(host), port: Number(port) })
+              wire = new ReusedBufferSocket({ host: String(host), port: Number(port), lookup })
               return wire.socket
             },
           })
-        : client.request(target, { agent: false, headers, signal, ...(isTls && options.tls) })
+        : client.request(target, { agent: false, headers, signal, lookup, ...(isTls && options.tls) })
     let isConnected = false
     // The socket need not keep the process alive, because the deadline timers of the waiting commands do.
     request.on('socket', (socket) => {

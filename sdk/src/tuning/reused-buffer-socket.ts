@@ -3,7 +3,7 @@
  * default, Node.js allocates 64 KiB for every socket read, however small, and passes it through a readable stream. With
  * few replies per read, that cost a tenth of the client's CPU time.
  */
-import { connect, type Socket } from 'node:net'
+import { connect, type Socket, type TcpNetConnectOpts } from 'node:net'
 
 /** The size of the read buffer, which equals the default read size of Node.js. */
 const readBytes = 65_536
@@ -23,13 +23,13 @@ export class ReusedBufferSocket {
   // them.
   #receive: Receive = (chunk) => this.socket.emit('data', Buffer.from(chunk))
 
-  constructor({ host, port }: { readonly host: string; readonly port: number }) {
+  constructor(target: Pick<TcpNetConnectOpts, 'host' | 'port' | 'lookup'>) {
     const buffer = Buffer.allocUnsafeSlow(readBytes)
     const callback = (length: number) => {
       this.#receive(buffer.subarray(0, length))
       return true
     }
-    this.socket = connect({ host, port, onread: { buffer, callback } })
+    this.socket = connect({ ...target, onread: { buffer, callback } })
   }
 
   /** Sends all further chunks to `receive` instead of emitting `data` events. */
