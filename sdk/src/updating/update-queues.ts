@@ -1,6 +1,9 @@
 /**
  * What a client's `update` calls of one key share. They run one at a time, so that they never conflict with each other,
  * and each benefits from what the earlier ones have learned about other clients.
+ *
+ * If they arrive faster than they finish, each would start just before its deadline, and none would succeed. So once one
+ * has timed out behind the others, the queue refuses those that cannot finish in time, until it has drained.
  */
 
 import { Task } from '../call/deadlocks.ts'
@@ -8,6 +11,11 @@ import type { Runtime } from '../time/timers.ts'
 
 /** How long after a wait for its turn the client expects other clients to be updating the key still. */
 const contendedForMs = 1_000
+
+/** The number of recent updates whose median duration predicts the next one's. */
+const durationsKept = 5
+/** An update needs this many usual durations, so that few run out of time with their write in flight. */
+const durationMargin = 1.5
 
 /** The unfinished updates of one key. */
 export class UpdateQueue {
@@ -19,6 +27,36 @@ export class UpdateQueue {
   isComputing = false
   /** Settles when the last update in the queue has finished. */
   last: Promise<unknown> = Promise.resolve()
+  length = 0
+  /** When a node last answered the read of one of these updates. */
+  answeredAtMs = Number.NEGATIVE_INFINITY
+  /** How long that read took. */
+  readMs = 0
+  readonly #durationsMs: number[] = []
+  /** The longest timeout that has passed behind other updates. Updates with more time may still all succeed. */
+  #shedUpToMs = 0
+
+  succeeded(durationMs: number, nowMs: number): void {
+    this.heldUpAtMs = nowMs
+    if (this.#durationsMs.push(durationMs) > durationsKept) this.#durationsMs.shift()
+  }
+
+  overflowed(timeoutMs: number): void {
+    this.#shedUpToMs = Math.max(this.#shedUpToMs, timeoutMs)
+  }
+
+  /** Returns whether to refuse an update that has waited for `waitedMs`, and has `ahead` others before it. */
+  refuses(
+    timeoutMs: number,
+    { waitedMs, ahead, nowMs }: Readonly<Record<'waitedMs' | 'ahead' | 'nowMs', number>>,
+  ): boolean {
+    if (timeoutMs > this.#shedUpToMs) return false
+    const durationMs =
+      [...this.#durationsMs].sort((a, b) => a - b)[(this.#durationsMs.length - 1) >> 1] ?? 2 * this.readMs
+    const isOutage =
+      !this.isComputing && nowMs - Math.max(this.heldUpAtMs, this.answeredAtMs) > Math.max(durationMs, timeoutMs / 4)
+    return !isOutage && waitedMs + (ahead + durationMargin) * durationMs > timeoutMs
+  }
 }
 
 export class UpdateQueues {
@@ -41,10 +79,12 @@ export class UpdateQueues {
     const result = queue.last.then(work)
     const finished = result.catch(() => {})
     queue.last = finished
+    queue.length++
     this.#queues.set(id, queue)
     try {
       return await result
     } finally {
+      queue.length--
       if (queue.last === finished) this.#queues.delete(id)
     }
   }

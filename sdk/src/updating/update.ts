@@ -75,7 +75,11 @@ export async function update<T>(
   const read = getWithTagsCommand(target, key)
   const id = keyIdOf(read)
   const queue = context.updates.of(id)
+  const startedMs = engine.runtime.now()
+  if (queue.refuses(call.timeoutMs, { waitedMs: 0, ahead: queue.length, nowMs: startedMs })) throw excessErrorOf(read)
   const round: Round<T> = {
+    startedMs,
+    hasWaited: queue.length > 0,
     key,
     id,
     read,
@@ -85,12 +89,13 @@ export async function update<T>(
     turn: undefined,
     isComputing: false,
     isRefused: false,
+    isExcess: false,
     isWriting: false,
     computed: undefined,
     conflicts: 0,
   }
   const timeoutDetail = () => {
-    const wait = isHeldUp(engine.runtime, queue, call) ? ', while other writes of the key went first' : ''
+    const wait = isHeldUp(engine.runtime, round, call) ? ', while other writes of the key went first' : ''
     return `the update timed out after ${call.timeoutMs} ms and ${round.conflicts} conflicts with other writes to the key${wait}`
   }
   const { deadlines } = engine
@@ -110,7 +115,6 @@ export async function update<T>(
     // In a known outage the first command fails at once, so it need not wait for an update that is stuck.
     return call.failOpen && engine.availability.outageError ? run() : context.updates.run(id, queue, run)
   }
-  const startedMs = engine.runtime.now()
   try {
     const result = withTimeout(engine, work, limit)
     if (Task.isAnyRunning) await checkForDeadlock(engine.runtime, round, result)
@@ -118,13 +122,15 @@ export async function update<T>(
     job.answered(deadlines.tickedMs)
     return value
   } catch (error) {
-    if (round.isComputing) throw error
     const isTimeout = error instanceof RingholdError && error.code === 'RINGHOLD_TIMEOUT'
+    const wasHeldUp = isTimeout && isHeldUp(engine.runtime, round, call)
+    if (wasHeldUp && round.hasWaited) queue.overflowed(call.timeoutMs)
+    if (round.isComputing || round.isExcess) throw error
     // If the update timed out without any write conflict, a rate limit may have used up its time. Report that instead
     // of the timeout.
     const rateLimit = isTimeout && round.conflicts === 0 ? engine.recovery.rateLimitSince(startedMs) : undefined
     // `failOpen` hides an outage, but not contention: the fleet has a value then, and the caller's change would be lost.
-    if (isTimeout && isHeldUp(engine.runtime, queue, call)) throw rateLimit ? withUnknownOutcome(rateLimit) : error
+    if (wasHeldUp) throw rateLimit ? withUnknownOutcome(rateLimit) : error
     engine.failOpen(rateLimit ? withUnknownOutcome(rateLimit) : error, undefined, {
       ack: 'all',
       failOpen: call.failOpen,
@@ -138,8 +144,18 @@ export async function update<T>(
 }
 
 /** Returns whether an update that has timed out spent its time on other writes of the key, rather than on an outage. */
-function isHeldUp(runtime: Runtime, { isComputing, heldUpAtMs }: UpdateQueue, { timeoutMs }: CallSettings): boolean {
-  return isComputing || runtime.now() - heldUpAtMs < outageShare * timeoutMs
+function isHeldUp<T>(runtime: Runtime, { queue, hasWaited }: Round<T>, { timeoutMs }: CallSettings): boolean {
+  const atMs = hasWaited ? Math.max(queue.heldUpAtMs, queue.answeredAtMs) : queue.heldUpAtMs
+  return queue.isComputing || runtime.now() - atMs < outageShare * timeoutMs
+}
+
+function excessErrorOf({ cache, key }: GetCommand): RingholdError {
+  return new RingholdError('RINGHOLD_QUEUE_FULL', {
+    detail: `updates of the key ${JSON.stringify(key.slice(0, 80))} of the cache "${cache}" arrive faster than they complete`,
+    advice: 'Each update takes two round trips. Use a counter or a hash, or spread the updates over several keys.',
+    executed: 'no',
+    keyBusy: true,
+  })
 }
 
 /** Throws RINGHOLD_DEADLOCK, and cancels the update, if an earlier update of the key is waiting for this one. */
@@ -169,6 +185,10 @@ interface Round<T> {
   readonly options: UpdateOptions
   readonly compute: (value: T | undefined) => T | undefined | Promise<T | undefined>
   readonly queue: UpdateQueue
+  readonly startedMs: number
+  /** Whether the update has begun behind others of its key, and whether they have left it too little time. */
+  readonly hasWaited: boolean
+  isExcess: boolean
   /** The turn that the update has asked for, until its write has passed the turn on. */
   turn: Turn | undefined
   /**
@@ -190,9 +210,13 @@ async function runInQueue<T>(context: UpdatingCache, round: Round<T>, call: Call
   if (round.isRefused) return undefined
   const { engine } = context
   const { queue } = round
+  const nowMs = engine.runtime.now()
+  round.isExcess =
+    !call.signal?.aborted && queue.refuses(call.timeoutMs, { waitedMs: nowMs - round.startedMs, ahead: 0, nowMs })
+  if (round.isExcess) throw excessErrorOf(round.read)
   try {
     const value = await untilAborted(repeat(context, round, call), call.signal)
-    queue.heldUpAtMs = engine.runtime.now()
+    queue.succeeded(engine.runtime.now() - nowMs, engine.runtime.now())
     return value
   } finally {
     if (queue.isComputing) queue.heldUpAtMs = engine.runtime.now()
@@ -244,7 +268,10 @@ async function tryOnce<T>(
   // Most updates never conflict, and find a value that they can use as it is. They need no copy of the stored value.
   const needsCopy = round.conflicts > 0 || validator !== undefined || target.codec !== undefined
   const decoder: ReadDecoder = needsCopy ? withStoredValue(decoders.present) : decoders.present
+  const sentMs = engine.runtime.now()
   const { entry: found, version, from } = await engine.step(read, call, decoder)
+  queue.answeredAtMs = engine.runtime.now()
+  queue.readMs = queue.answeredAtMs - sentMs
   // An entry that is invalid or cannot be decoded still passes on its TTL and tags.
   const replaced = found ?? from
   const entry = validator && found ? await computing(() => validator.entry(key, Promise.resolve(found), call)) : found
