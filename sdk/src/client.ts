@@ -168,9 +168,10 @@ export class Ringhold extends Cache {
   /**
    * Rejects new calls, ends all subscriptions, waits up to `timeoutMs` (default: 5,000) for the calls in flight, and
    * closes all connections. It aborts the signals of `withLock` jobs. A job, a loader or an `update` function that is
-   * running can still make the calls that it awaits directly.
+   * running can still make the calls that it awaits directly. The default timeout starts after a burst's writes.
    */
-  async close({ timeoutMs = closeTimeoutMs }: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
+  async close({ timeoutMs }: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
+    if (timeoutMs === undefined) return this.#engine.close(closeTimeoutMs, true)
     checkTimeoutMs(timeoutMs)
     return this.#engine.close(timeoutMs)
   }

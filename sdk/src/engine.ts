@@ -407,10 +407,10 @@ export class Engine implements CallParts {
   }
 
   /** Waits up to `timeoutMs` for the calls in flight to finish, and then destroys the client. */
-  close(timeoutMs: number): Promise<void> {
+  close(timeoutMs: number, isAfterBursts = false): Promise<void> {
     if (this.#isClosingOrClosed()) return this.#closing ?? Promise.resolve()
     this.#setStatus('closing')
-    this.#closing = this.#drain(timeoutMs)
+    this.#closing = this.#drain(timeoutMs, isAfterBursts)
     for (const feature of this.#features) feature.close()
     return this.#closing
   }
@@ -447,7 +447,9 @@ export class Engine implements CallParts {
     return new Promise((resolve) => new Call(this, command, own, read, resolve, resolve).begin(undefined))
   }
 
-  async #drain(timeoutMs: number): Promise<void> {
+  async #drain(timeoutMs: number, isAfterBursts: boolean): Promise<void> {
+    const bursts = isAfterBursts ? this.backlog.burstWrites.whenSelectedEnd(() => true) : undefined
+    if (bursts !== undefined) await bursts
     const endMs = this.runtime.now() + timeoutMs
     // A paused scan has no deadline that would keep the process alive until `close` has resolved.
     const keepAlive = this.runtime.setTimeout(() => {}, timeoutMs + 1_000)

@@ -127,9 +127,9 @@ function send(
   const trace = { ...subject, cache, keys: [], ...(prefix !== undefined && { prefix }) }
   const lastCall = engine.counters.requests
   const { tags } = subject
-  const bursts = engine.backlog.whenWritten('bursts', cache, tags)
+  const bursts = engine.backlog.burstWrites.whenEnded(cache, tags)
   // A listing does not wait for multi-key calls, so that it can watch their progress.
-  const multiKeyCalls = method === 'GET' ? undefined : engine.backlog.whenWritten('multi-key calls', cache, tags)
+  const multiKeyCalls = method === 'GET' ? undefined : whenMultiKeyWritesEnd(engine, cache, { prefix, tags })
   return tracedHttp(trace, async (headers) => {
     try {
       if (multiKeyCalls !== undefined) await untilAborted(multiKeyCalls, given.signal)
@@ -162,4 +162,16 @@ async function settingsAfter(engine: Engine, bursts: Promise<unknown>, settings:
     ...settings,
     timeoutMs: Math.max(Math.min(timeoutMs, stallMs), Math.ceil(timeoutMs - (engine.runtime.now() - sinceMs))),
   }
+}
+
+function whenMultiKeyWritesEnd(
+  { backlog, limits }: Engine,
+  cache: string,
+  { prefix, tags }: Pick<ListOptions, 'prefix'> & { readonly tags: readonly string[] | undefined },
+): Promise<unknown> | undefined {
+  if (prefix === undefined) return backlog.multiKeyWrites.whenEnded(cache, tags)
+  const starts = storedPrefixesOf(prefix, limits)
+  return backlog.multiKeyWrites.whenSelectedEnd(
+    (write) => write.cache === cache && starts.some((start) => write.key.startsWith(start)),
+  )
 }

@@ -9,13 +9,14 @@
  * A waiting call has not begun, so the rest of the client does not know it, and its default timeout has not started.
  */
 import type { CallSettings } from '../call-options.ts'
-import { type Command, RingholdError, typedOf, unpackTags } from '../protocol/index.ts'
+import { RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import { Alarm, Deadlines } from '../time/deadlines.ts'
 import { soon } from '../time/timers.ts'
 import { type Bursts, burstBytesMin, burstCallsMin, type Job } from './bursts.ts'
 import type { Call, CallParts } from './call.ts'
-import { isWrite, keyIdOf } from './key-order.ts'
+import { isWrite } from './key-order.ts'
+import { WaitingWrites } from './waiting-writes.ts'
 import type { WholeCalls } from './whole-calls.ts'
 
 /** The most calls of bursts that wait, and the bytes of their values. The keys of multi-key calls do not count. */
@@ -54,10 +55,6 @@ class Queue {
   next = 0
   length = 0
   alarm: Alarm | undefined
-  /** The caches and tags that the job writes, among the calls before `indexed`. */
-  written: Set<string> | undefined
-  indexed = 0
-  readonly onEnd: (() => void)[] = []
 
   constructor(job: Job) {
     this.job = job
@@ -68,6 +65,8 @@ export class Backlog {
   /** The waiting calls that count towards the backlog's limits. */
   calls = 0
   bytes = 0
+  readonly burstWrites = new WaitingWrites()
+  readonly multiKeyWrites = new WaitingWrites()
   readonly #parts: BacklogParts
   /** The backlog's own deadlines, so that waiting calls do not crowd out those that may need a hedge. */
   readonly #deadlines: Deadlines
@@ -112,18 +111,23 @@ export class Backlog {
   }
 
   /** Records that a call has left the in-flight limit. Its successors begin after the replies that came with it. */
-  ended({ job }: Call, isAnswered: boolean): void {
+  ended({ job, command }: Call, isAnswered: boolean): void {
+    this.#writesOf(job).ended(command)
     if (isAnswered) this.#answeredMs = this.#deadlines.tickedMs
     this.#refillSoon(job && this.#queues.get(job))
   }
 
   /** Gives up the waiting calls that would only repeat the timeout of a burst's call: at its node, or at the rate limit. */
   timedOut(call: Call, cause: RingholdError): void {
-    const { fleet, counters } = this.#parts
-    const isRateLimited = cause.code === 'RINGHOLD_QUOTA_EXCEEDED'
-    if (!call.settings.hasDefaultTimeout || !(call.job?.parent ?? call.job)?.isBurst) return
-    if (!isRateLimited && cause.facts.node === undefined) return
-    const node = isRateLimited ? undefined : call.firstOwner
+    const { fleet, counters, deadlines } = this.#parts
+    const { job, settings, firstOwner: node } = call
+    if (job === undefined || !settings.hasDefaultTimeout || !(job.parent ?? job).isBurst) return
+    if (cause.code === 'RINGHOLD_QUOTA_EXCEEDED' && job.isBurst && this.#queues.get(job)?.length)
+      this.giveUp(job, unsentErrorOf(cause, ''))
+    // The error of a busy key names no node.
+    if (cause.code !== 'RINGHOLD_TIMEOUT' || cause.facts.node === undefined) return
+    const endpoint = node === undefined ? undefined : fleet.node(node)
+    if (endpoint && !endpoint.forwards && deadlines.graceMs(endpoint.answeredMs, settings.timeoutMs / 2) > 0) return
     if (call.number <= (this.#givenUpAt.get(node) ?? 0)) return
     this.#givenUpAt.set(node, counters.requests)
     const error = unsentErrorOf(cause, `${node ?? 'the fleet'} left an earlier one unanswered`)
@@ -142,32 +146,6 @@ export class Backlog {
     for (const job of this.#queues.keys()) this.giveUp(job, new RingholdError('RINGHOLD_CLOSED', { executed: 'no' }))
   }
 
-  /**
-   * Returns a promise for the end of the bursts, or of the multi-key calls, that have had to wait and write to a cache.
-   * With `tags`, only the writes of those count. Returns undefined if there are none.
-   */
-  whenWritten(of: 'bursts' | 'multi-key calls', cache: string, tags?: readonly string[]): Promise<unknown> | undefined {
-    if (this.isEmpty) return undefined
-    const ids = tags?.map((key) => keyIdOf({ cache, key })) ?? [cache]
-    const ends = [...this.#queues.values()]
-      .filter(({ job }) => (job.parent === undefined) === (of === 'bursts'))
-      .filter((queue) => ids.some((id) => this.#writtenBy(queue).has(id)))
-      .map(({ onEnd }) => new Promise<void>((resolve) => onEnd.push(resolve)))
-    return ends.length === 0 ? undefined : Promise.all(ends)
-  }
-
-  #writtenBy(queue: Queue): ReadonlySet<string> {
-    if (queue.written === undefined) {
-      queue.written = new Set()
-      if (queue.job.inFlight > 0)
-        for (const call of this.#parts.scheduler.all())
-          if ((call as Call).job === queue.job) addWritten(queue.written, call.command)
-    }
-    for (; queue.indexed < queue.calls.length; queue.indexed++)
-      addWritten(queue.written, queue.calls[queue.indexed]?.call.command)
-    return queue.written
-  }
-
   /** Returns whether a new call may begin now. Beside a burst, small jobs have a second in-flight limit to themselves. */
   #mayBegin({ bytes, settings }: Call, job: Job): boolean {
     const { inFlight, bursts } = this.#parts
@@ -175,6 +153,10 @@ export class Backlog {
     if (isFirst && inFlight.hasCapacityFor(bytes)) return true
     if (settings.isUrgent || settings.admission === 'bypasses' || settings.signal?.aborted) return true
     return isFirst && bursts.isBursting && !(job.parent ?? job).isBurst && inFlight.hasReserveFor(bytes)
+  }
+
+  #writesOf(job: Job | undefined): WaitingWrites {
+    return job?.parent === undefined ? this.burstWrites : this.multiKeyWrites
   }
 
   #lastOn({ command }: Call): Waiting | undefined {
@@ -197,12 +179,14 @@ export class Backlog {
   #admit(waiting: Waiting): void {
     const { call, queue, alarm } = waiting
     if (queue === undefined) return
+    if (call.settings.signal?.aborted) return void this.#fail(waiting, call.settings.signal.reason)
     const leftMs = alarm && Math.ceil(this.#deadlines.leftMsOf(alarm, this.#parts.runtime.now()))
     this.#beginBefore(call, this.#remove(waiting))
     call.begin(queue.job, leftMs)
   }
 
   #fail(waiting: Waiting, error: unknown): void {
+    this.#writesOf(waiting.queue?.job).ended(waiting.call.command)
     this.#refuse(waiting.call, error, this.#remove(waiting))
   }
 
@@ -221,6 +205,7 @@ export class Backlog {
     const waiting: Waiting = { call, queue, prior, followsWrite, alarm: undefined, onAbort: undefined }
     queue.calls.push(waiting)
     queue.length++
+    this.#writesOf(job).add(command)
     if (command.type !== 'lease') this.#lastByKey.set(command.key, waiting)
     if (isWrite(command)) this.#parts.near.wrote(command)
     if (signal !== undefined) {
@@ -276,6 +261,9 @@ export class Backlog {
     queue.alarm = alarm
     this.#deadlines.add(alarm, silentMs, runtime.now())
     this.#queues.set(job, queue)
+    // The start of a burst waits too, in the connections.
+    if (job.isBurst)
+      for (const call of this.#parts.scheduler.all()) if ((call as Call).job === job) this.burstWrites.add(call.command)
     wholeCalls.enter()
     return queue
   }
@@ -290,21 +278,24 @@ export class Backlog {
     const due = this.#due as Set<Queue>
     this.#due = undefined
     for (const queue of due) this.#refill(queue)
+    // The oldest queue may use the reserve too. Otherwise the calls that do so could starve it.
+    let usesReserve = this.#parts.bursts.isBursting
     for (const queue of this.#queues.values()) {
-      if (!this.#parts.inFlight.hasCapacityFor(0)) break
-      this.#refill(queue)
+      if (!usesReserve && !this.#parts.inFlight.hasCapacityFor(0)) break
+      this.#refill(queue, usesReserve)
+      usesReserve &&= queue.length === 0
     }
   }
 
-  #refill(queue: Queue): void {
+  #refill(queue: Queue, usesReserve = false): void {
+    const { inFlight } = this.#parts
     const { job, calls } = queue
     for (; queue.next < calls.length; calls[queue.next++] = undefined) {
       const waiting = calls[queue.next] as Waiting
       const { call } = waiting
       if (waiting.queue === undefined) continue
-      const hasCapacity = this.#parts.inFlight.hasCapacityFor(call.bytes) || call.settings.admission === 'bypasses'
-      if (!hasCapacity || !fitsWindow(call, job)) return
-      if (queue.written !== undefined && queue.next >= queue.indexed) this.#writtenBy(queue)
+      const hasCapacity = inFlight.hasCapacityFor(call.bytes) || (usesReserve && inFlight.hasReserveFor(call.bytes))
+      if (!(hasCapacity || call.settings.admission === 'bypasses') || !fitsWindow(call, job)) return
       this.#admit(waiting)
     }
     if (job.inFlight > 0 || this.#queues.get(job) !== queue) return
@@ -312,7 +303,6 @@ export class Backlog {
     this.#deadlines.remove(queue.alarm as Alarm)
     this.#parts.wholeCalls.leave()
     if (this.isEmpty) this.#givenUpAt.clear()
-    for (const resolve of queue.onEnd) resolve()
   }
 }
 
@@ -322,14 +312,6 @@ function fitsWindow({ bytes }: Call, { inFlight, inFlightBytes }: Job): boolean 
 
 function hasWrite({ call, followsWrite }: Waiting): boolean {
   return followsWrite || isWrite(call.command)
-}
-
-function addWritten(written: Set<string>, command: Command | undefined): void {
-  if (command === undefined || !isWrite(command)) return
-  const { cache } = command
-  const source = typedOf(command)?.operation ?? command
-  written.add(cache)
-  if ('tags' in source && source.tags) for (const key of unpackTags(source.tags)) written.add(keyIdOf({ cache, key }))
 }
 
 /** Returns the error for the waiting calls that are given up. If the cause is the rate limit, they report that. */

@@ -18,6 +18,8 @@ export const burstBytesMin = 4_194_304
 /** The client is overloaded once its unfinished work has reached a new peak in more than this many periods. */
 export const growthPeriodsMax = 5
 const growthPeriodMs = 200
+/** Growth up to this multiple of the first burst does not count, because each of its calls may lead to several more. */
+const fanOutMax = 4
 /** The most unfinished work that counts as the client's usual load. */
 const usualWorkMax = 4
 /** How long the client must refuse nothing before an overload ends. */
@@ -162,7 +164,7 @@ export class Bursts {
     }
     this.#job = undefined
     if (this.#state !== 'bursting' || this.#work < this.#peakWork + 1) return
-    this.#peakWork = this.#work
+    this.#peakWork = this.#growthPeriods === 0 ? fanOutMax * this.#work : this.#work
     const nowMs = this.#options.runtime.now()
     if (this.#growthPeriods > 0 && nowMs - this.#grewMs < growthPeriodMs) return
     this.#grewMs = nowMs

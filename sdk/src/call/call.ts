@@ -218,10 +218,10 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
    * from its own node too, and does not apply to the wait for a busy key or a rate limit.
    */
   graceMs(): number {
-    const { phase, settings } = this
-    if (this.#job === undefined || phase === 'queued' || phase === 'batched' || isRateLimit(this.lastError)) return 0
-    const node = this.endpoint ?? this.parts.fleet.coordinatorOf(this.command.key)
-    if (node === undefined || this.queue?.hasConflicts) return 0
+    const { sender, settings, queue } = this
+    const node = sender.endpoint ?? this.parts.fleet.coordinatorOf(this.command.key)
+    if (this.#job === undefined || node === undefined || isRateLimit(sender.lastError ?? queue?.lastError)) return 0
+    if (queue?.hasConflicts && queue.capacity.isSteady(this, this.parts.runtime.now())) return 0
     const restartMs = Math.min(node.answeredMs, this.#job.restartMs(settings.hasDefaultTimeout))
     return this.parts.deadlines.graceMs(restartMs, settings.timeoutMs)
   }
@@ -272,7 +272,7 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
   protected updateLeftMs(nowMs: number): void {
     const { deadlines } = this.parts
     // A node refuses a write after the deadline that it was sent with, so one that has waited claims its grace first.
-    if (this.phase === 'sent' && deadlines.leftMsOf(this, nowMs) < this.settings.timeoutMs / 2) deadlines.extend(this)
+    if (!this.hasEnded && deadlines.leftMsOf(this, nowMs) < this.settings.timeoutMs / 2) deadlines.extend(this)
     const leftMs = nowMs - this.sentMs + deadlines.leftMsOf(this, nowMs)
     // Rounding to microseconds removes the error of the floating-point sums.
     this.#leftMs = Math.round(1_000 * leftMs) / 1_000

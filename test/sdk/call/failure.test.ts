@@ -179,7 +179,8 @@ testEachTransport(
   'a node that sends its reply byte by byte cannot hold a call beyond its deadline',
   async (t, transport) => {
     const fleet = await fakeFleet(t, 1)
-    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 200 })
+    // Hedging would send a ping, whose pong the fake node would write into the middle of the reply.
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, hedgeAfterMs: 0, timeoutMs: 200 })
     const timers: NodeJS.Timeout[] = []
     t.teardown(() => timers.forEach(clearInterval))
     fleet.node('node-1').onCommand = (exchange) => {

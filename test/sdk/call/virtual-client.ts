@@ -18,6 +18,9 @@ export class ScriptedNode implements Connection {
   readonly capabilities = allCapabilities & ~capabilities.keyBatches
   readonly isPinged = false
   roundTripMs = 20
+  /** How long the node needs for each command. It executes them in order. */
+  commandMs = 0
+  #busyUntilMs = 0
   /** The node executes nothing before this time. */
   pausedUntilMs = 0
   /** The node never answers a command on this key. */
@@ -46,7 +49,9 @@ export class ScriptedNode implements Connection {
       return
     }
     const { sentMs, leftMs, sequence } = attempt
-    time.after(Math.max(this.roundTripMs / 2, this.pausedUntilMs - time.nowMs), () => {
+    const willExpire = sequence !== 0 && this.#busyUntilMs > sentMs + leftMs
+    if (!willExpire) this.#busyUntilMs = Math.max(this.#busyUntilMs, time.nowMs) + this.commandMs
+    time.after(Math.max(this.roundTripMs / 2, Math.max(this.pausedUntilMs, this.#busyUntilMs) - time.nowMs), () => {
       const isExpired = sequence !== 0 && time.nowMs > sentMs + leftMs
       const outcome = isExpired ? undefined : this.#execute(attempt)
       time.after(this.roundTripMs / 2, () => {

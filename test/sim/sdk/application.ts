@@ -32,6 +32,7 @@ export class Application {
   ignoresTopology = false
   /** Whether tag invalidations are refused before they reach a node's store. */
   failsInvalidations = false
+  invalidationRequests = 0
   readonly #world: ApplicationWorld
   readonly #random: Random
   #topology: Topology | undefined
@@ -66,6 +67,7 @@ export class Application {
     const [, cache, tags = ''] = /^\/v1\/caches\/([^/]+)\/tags\/([^/]+)\/invalidate$/.exec(path) ?? []
     if (path !== '/v1/topology' && cache === undefined) throw new Error(`the simulated nodes have no route ${path}`)
     const tcp = this.#connect(url)
+    if (cache !== undefined) this.invalidationRequests++
     const controller = { abort: () => {} }
     tcp.onClientReset = (code) => handler.onResponseError(controller, socketError(code))
     tcp.toNode((node) => {
