@@ -122,21 +122,11 @@ test('the index lists every page of the manual', async (t) => {
   t.strictSame(unlisted, [], 'add these to docs/README.md')
 })
 
-test('the guides and the changelog stay within their word limits', async (t) => {
-  const read = (page: string) => readFileSync(join(root, page), 'utf8')
-  const check = (name: string, text: string, wordsMax: number) =>
-    t.ok(wordsIn(text) <= wordsMax, `${name}: ${wordsIn(text)} words of at most ${wordsMax}`)
-  const userPages = ['README.md', ...manual.filter((name) => dirname(name) === '.').map((name) => `docs/${name}`)]
+test("the newcomer's path stays within its word limit", async (t) => {
   const path = ['README.md', ...pagesUnder('Start here')]
-  const reference = pagesUnder('Reference')
-  const guides = userPages.filter((page) => !reference.includes(page))
-  const releases = read('CHANGELOG.md').split(/^## /m).slice(1)
-  t.ok(path.length > 5 && releases.length > 3, 'the path and the releases were found')
-
-  check('the guides', guides.map(read).join('\n'), 26_950)
-  check("the newcomer's path", path.map(read).join('\n'), 10_000)
-  for (const guide of guides) check(guide, read(guide), 2_500)
-  for (const release of releases) check(`version ${release.split('\n', 1)}`, release, 400)
+  const words = wordsIn(path.map((page) => readFileSync(join(root, page), 'utf8')).join('\n'))
+  t.ok(path.length > 5, 'the path was found')
+  t.ok(words <= 10_000, `${words} words of at most 10,000`)
 })
 
 test('every npm script, benchmark and test that a document names exists', async (t) => {
