@@ -1,7 +1,7 @@
 import { test } from 'tap'
 import { cacheSettingsOf, callSettingsOf } from '#sdk/call-options.js'
 import { Ringhold } from '#sdk/index.js'
-import { type RingholdOptions, settingsOf } from '#sdk/options.js'
+import { clientOptionNames, type RingholdOptions, settingsOf } from '#sdk/options.js'
 
 const nodes = ['http://127.0.0.1:7001']
 
@@ -34,6 +34,9 @@ test('every option has its documented default', async (t) => {
     addressMap: {},
     routing: 'auto',
     timeoutMs: 2000,
+    hasDefaultTimeout: true,
+    hasDefaultConnectTimeout: true,
+    explicitLimits: { calls: false, bytes: false },
     hedgeAfterMs: 50,
     connectTimeoutMs: 1000,
     checkIntervalMs: 5000,
@@ -55,14 +58,19 @@ test('every option has its documented default', async (t) => {
 })
 
 test('an undefined option counts as not given', async (t) => {
-  const names = Object.keys(settingsOf({ nodes })).filter((name) => name !== 'seeds')
+  const names = [...clientOptionNames]
   const options = { ...Object.fromEntries(names.map((name) => [name, undefined])), nodes }
   t.strictSame(settingsOf(options), settingsOf({ nodes }))
   t.strictSame(settingsOf({ nodes, addressMap: { 'node-1': undefined } }).addressMap, { 'node-1': undefined })
   const usual = cacheSettingsOf({ timeoutMs: undefined, failOpen: undefined, ttlMs: undefined }, settingsOf({ nodes }))
-  t.strictSame(usual, { timeoutMs: 2000, failOpen: false, ttlMs: undefined, codec: undefined, signal: undefined })
+  t.strictSame(usual, cacheSettingsOf({}, settingsOf({ nodes })))
   const nothing = { timeoutMs: undefined, failOpen: undefined, signal: undefined }
-  t.strictSame(callSettingsOf(nothing, usual), { timeoutMs: 2000, failOpen: false, signal: undefined })
+  t.strictSame(callSettingsOf(nothing, usual), {
+    timeoutMs: 2000,
+    hasDefaultTimeout: true,
+    failOpen: false,
+    signal: undefined,
+  })
   await new Ringhold({ nodes }).close({ timeoutMs: undefined })
 })
 

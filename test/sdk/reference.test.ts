@@ -27,7 +27,9 @@ function tableOf(heading: string): string[][] {
 }
 
 test('the SDK reference gives the same defaults and error properties as the code', async (t) => {
-  const { seeds, ...settings } = settingsOf({ nodes: 'http://a' })
+  const { seeds, hasDefaultTimeout, hasDefaultConnectTimeout, explicitLimits, ...settings } = settingsOf({
+    nodes: 'http://a',
+  })
   const options = tableOf('Client options').map(([name = '', value = '']) => [name, value])
   const expected = Object.entries(settings).map(([name, value]) => [
     name,
