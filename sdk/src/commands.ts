@@ -395,7 +395,6 @@ function shortened(key: string, limits: Limits): string {
   checkKey(key, { ...limits, keyBytesMax: longKeyBytesMax })
   const bytes = Buffer.from(key)
   if (bytes.length <= limits.keyBytesMax) return key
-  // Load node:crypto only now, because most processes never have a long key.
   const { createHash } = process.getBuiltinModule('node:crypto')
   return shortenedStartOf(bytes, limits) + createHash('sha256').update(bytes).digest('hex')
 }

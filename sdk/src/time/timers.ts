@@ -34,12 +34,22 @@ const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = t
 export const systemRuntime: Runtime = {
   now: performance.now.bind(performance),
   activeMs,
-  random: () => Math.random(),
+  random,
   setTimeout: (task, ms) => setTimeout(task, ms),
   setInterval: (task, ms) => setInterval(task, ms),
   setImmediate: (task) => void setImmediate(task),
   clearTimeout: (timer) => clearTimeout(timer as NodeJS.Timeout | undefined),
   clearInterval: (timer) => clearInterval(timer as NodeJS.Timeout | undefined),
+}
+
+const randomWords = new Uint32Array(256)
+let unusedWords = 0
+
+/** IDs come from these numbers. Tests seed or mock `Math.random`, so two processes could get the same ones from that. */
+function random(): number {
+  if (unusedWords === 0) unusedWords = process.getBuiltinModule('node:crypto').randomFillSync(randomWords).length
+  const [high, low] = [randomWords[--unusedWords] as number, randomWords[--unusedWords] as number]
+  return (high * 2 ** 21 + (low >>> 11)) / 2 ** 53
 }
 
 function activeMs(): number {

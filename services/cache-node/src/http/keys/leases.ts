@@ -6,6 +6,7 @@
  *                                 ├─► 404, ringhold-lease: 81… ─► load ─► PUT or DELETE, ringhold-lease: 81…
  *                                 └─► 404: no client loaded the value in time
  */
+import { randomInt } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 import { type ByteCommand, type Condition, headerNames, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyReply } from 'fastify'
@@ -77,7 +78,7 @@ export async function acquireLease({
   execute,
   isAbandoned: isOver,
 }: HttpLeaseRequest): Promise<number | 'changed' | undefined> {
-  const lease = 1 + Math.floor(Math.random() * (Number.MAX_SAFE_INTEGER - 1))
+  const lease = randomInt(1, 2 ** 48)
   const condition = { type: 'absent' } as const
   const begunAt = performance.now()
   for (let attemptedAt = begunAt; !isOver() && attemptedAt - begunAt < timeoutMs; attemptedAt = performance.now()) {
