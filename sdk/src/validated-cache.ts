@@ -56,7 +56,7 @@ interface ValidatedMethods<Value, Input> {
   /**
    * Performs an atomic read-modify-write. `compute` receives the schema's output, or undefined for a missing or invalid
    * value, and returns a new input. It is called again after a conflict, so it must not have side effects. Stored
-   * fields that the schema strips are kept, except inside arrays.
+   * fields that the schema strips stay with an object that it edits or spreads, except inside arrays.
    */
   update(
     key: string,

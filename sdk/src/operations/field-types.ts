@@ -161,7 +161,7 @@ function parsed(text: string): Decoded {
 
 /**
  * Returns the schema's output for the first form of a field that it accepts: JSON, the text itself, or a BigInt. An
- * integer is never rounded, and a JSON string is never read with its quotes.
+ * integer is never rounded, and a JSON string is never read with its quotes, nor an object or array as its text.
  */
 function decodedText(schema: StandardSchema, text: string): Decoded {
   const isInteger = integer.test(text)
@@ -172,6 +172,9 @@ function decodedText(schema: StandardSchema, text: string): Decoded {
     return { value: BigInt(text) }
   if (asJson !== undefined && ('value' in asJson || text.startsWith('"'))) return asJson
   const asText = guessed(schema, text)
+  const isStructure = 'value' in json && typeof json.value === 'object' && json.value !== null
+  if (isStructure && 'value' in asText && (asText.value === text || asText.value === text.trim()))
+    return asJson as Decoded
   const other = 'fault' in asText && isInteger ? guessed(schema, BigInt(text)) : asText
   return 'value' in other ? other : (asJson ?? asText)
 }

@@ -2,8 +2,8 @@
  * Keeps the fields that a schema strips through an `update`. During a deploy they belong to the other release of the
  * application, and the update's function cannot return them, because it has never seen them.
  *
- * Fields are followed through plain objects only. The elements of an array have no identity, so a field could end up on
- * the wrong one.
+ * Fields are found through plain objects only. A schema may reorder an array, so a field could end up on the wrong
+ * element. field-marks.ts follows them through the update's function.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { isPlain } from '../codecs/json.ts'
@@ -68,7 +68,7 @@ export async function withStrippedFields(
 
 /** Returns a copy with the fields added, except where the value has the field itself, or no longer has its object. */
 function withFields(value: unknown, fields: readonly StrippedField[], depth = 0): unknown {
-  if (!isObject(value)) return value
+  if (!isObject(value) && !Array.isArray(value)) return value
   const members = new Map(Object.entries(value))
   const nested = new Map<string, StrippedField[]>()
   for (const field of fields) {
@@ -79,6 +79,7 @@ function withFields(value: unknown, fields: readonly StrippedField[], depth = 0)
     else if (members.has(parent)) nested.set(parent, [field])
   }
   for (const [name, inner] of nested) members.set(name, withFields(members.get(name), inner, depth + 1))
+  if (Array.isArray(value)) return value.map((_, at) => members.get(String(at)))
   // This makes even a field named `__proto__` an own property.
   return Object.fromEntries(members)
 }
@@ -90,6 +91,6 @@ function agrees(output: unknown, before: unknown, after: unknown): boolean {
   return Object.keys({ ...output, ...before }).every((name) => agrees(output[name], before[name], after[name]))
 }
 
-function isObject(value: unknown): value is Fields {
+export function isObject(value: unknown): value is Fields {
   return typeof value === 'object' && value !== null && isPlain(value)
 }

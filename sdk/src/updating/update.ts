@@ -32,7 +32,8 @@ import type { ResultDecoder } from '../result-decoder.ts'
 import { bytesDecoder, deleteDecoder, type Entry, setDecoder, type ValueDecoders } from '../results.ts'
 import { type Abortable, type TimeLimit, untilAborted, withTimeout } from '../time/aborts.ts'
 import type { Runtime } from '../time/timers.ts'
-import { strippedFieldsOf, withStrippedFields } from './stripped-fields.ts'
+import { type Computed, computeWithFields } from './field-marks.ts'
+import { type StrippedField, strippedFieldsOf, withStrippedFields } from './stripped-fields.ts'
 import { offersTurns, Turn } from './turn.ts'
 import type { UpdateQueue, UpdateQueues } from './update-queues.ts'
 
@@ -201,7 +202,7 @@ interface Round<T> {
   /** Whether the update has sent a write that is not known to have conflicted. */
   isWriting: boolean
   /** The last result of `compute`, with the stored value from which it was computed. */
-  computed: { readonly from: StoredValue; readonly value: T } | undefined
+  computed: ({ readonly from: StoredValue } & Computed<T>) | undefined
   conflicts: number
 }
 
@@ -280,11 +281,17 @@ async function tryOnce<T>(
     validator && entry && from ? strippedFieldsOf(decode(from.value, from.contentType, target.codec), entry.value) : []
   // A touch changes only the version. If `compute` ran again for each, a slow one would never win against frequent touches.
   const known = from && round.computed && isSameValue(from, round.computed.from) ? round.computed : undefined
-  const value = known ? known.value : await computing(() => compute(entry?.value as T | undefined))
+  const outputAgain = async () => (await validator?.outputOfWritten({ ...(from as StoredValue), key }, call)) as T
+  const computed: Computed<T> =
+    known ??
+    (stripped.length === 0
+      ? { value: await computing(() => compute(entry?.value as T | undefined)), fields: stripped, lost: undefined }
+      : await computing(() => computeWithFields<T>(compute, entry?.value as T, stripped, outputAgain)))
+  const { value, fields, lost } = computed
   if (value === undefined) return undefined
   const isLock = found?.contentType === lockType
   if (isLock && value !== found.value) throw lockedKeyError(key)
-  round.computed = from && { from, value }
+  round.computed = from && { ...computed, from }
   const givesWay = round.turn === undefined && offersTurns(engine, read.key)
   const keepsExpiry = options.ttlMs === undefined && replaced?.ttlMs !== undefined
   const markers = [...(keepsExpiry ? [keepExpiryVersion] : []), ...(givesWay ? [turnVersion] : [])]
@@ -302,7 +309,7 @@ async function tryOnce<T>(
   }
   const outputOf = async (input: unknown, set = setOf(input)) =>
     set === undefined ? validator?.outputOfUnstored(key, input, call) : validator?.outputOfWritten(set, call)
-  const whole = stripped.length === 0 ? value : await computing(() => withStrippedFields(value, stripped, outputOf))
+  const whole = fields.length === 0 ? value : await computing(() => withStrippedFields(value, fields, outputOf))
   const set = setOf(whole)
   const output = validator === undefined ? value : await computing(() => outputOf(whole, set))
   if (set === undefined && version === undefined) return output as T
@@ -316,7 +323,13 @@ async function tryOnce<T>(
   round.isWriting = isWritten
   if (!isWritten) return conflict
   round.turn = undefined
+  if (lost !== undefined) engine.events.warn('RINGHOLD_FIELDS_DROPPED', droppedWarningOf(target.cache, lost))
   return output as T
+}
+
+function droppedWarningOf(cache: string, { path, name }: StrippedField): string {
+  const field = JSON.stringify([...path, name].join('.').slice(0, 80))
+  return `An \`update\` in the cache "${cache}" dropped the stored field ${field}, because the schema strips it and the function returned a new object. To keep such fields, edit or spread the object, or make it a loose object in the schema.`
 }
 
 function lockedKeyError(key: string): RingholdError {
