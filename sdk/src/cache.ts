@@ -11,7 +11,6 @@ import {
   type CallOptions,
   type CallSettings,
   cacheSettingsOf,
-  callSettingsOf,
   checkCountOptions,
   type EntryOptions,
   entrySettingsOf,
@@ -63,6 +62,7 @@ import {
   type WrapOptions,
 } from './loading/get-or-set.ts'
 import { type LockContext, type LockOptions, type LockResult, withLock } from './locking/with-lock.ts'
+import { checkOptions, type Method } from './method-options.ts'
 import type { NearCache } from './near-cache/near-cache.ts'
 import type { CollectionOptions } from './operations/collection.ts'
 import type { FieldsOf, FieldTypes, NumberFieldsOf } from './operations/field-types.ts'
@@ -131,32 +131,37 @@ export class Cache<Value = unknown> {
 
   /** Returns the value of a key, or undefined on a miss. */
   get<T = Value>(key: string, options: CallOptions = noOptions): Promise<T | undefined> {
-    const read = this.#get(key, options, this.#decoders.value as ResultDecoder<GetCommand, T | undefined>)
+    const read = this.#get('get', key, options, this.#decoders.value as ResultDecoder<GetCommand, T | undefined>)
     return this.#validator?.value(key, read, options) ?? read
   }
 
   /** Returns the value of a key with its version, remaining TTL, content type and tags, or undefined on a miss. */
   getEntry<T = Value>(key: string, options: EntryOptions = noOptions): Promise<Entry<T> | undefined> {
-    const read = this.#entry(key, options, this.#decoders.entry as ResultDecoder<GetCommand, Entry<T> | undefined>)
+    const read = this.#entry(
+      'getEntry',
+      key,
+      options,
+      this.#decoders.entry as ResultDecoder<GetCommand, Entry<T> | undefined>,
+    )
     return this.#validator?.entry(key, read, options) ?? read
   }
 
   /** Works like `getEntry`, but returns the stored bytes without decoding them. It bypasses the near cache. */
   getBytes(key: string, options: EntryOptions = noOptions): Promise<Entry<Uint8Array> | undefined> {
-    return this.#entry(key, options, this.#decoders.bytes)
+    return this.#entry('getBytes', key, options, this.#decoders.bytes)
   }
 
   /** Works like `getEntry`, but also reports the reason for a miss if the node still remembers it. */
   lookup<T = Value>(key: string, options: CallOptions = noOptions): Promise<Lookup<T>> {
     const decoder = this.#decoders.lookup as ResultDecoder<GetCommand, Lookup<T>>
-    const read = this.#get(key, options, decoder, getWithTagsCommand)
+    const read = this.#get('lookup', key, options, decoder, getWithTagsCommand)
     return this.#validator?.lookup(key, read, options) ?? read
   }
 
   /** Returns whether the key has a value. It transfers the value, so it costs as much as a `get`. */
   has(key: string, options: CallOptions = noOptions): Promise<boolean> {
     if (this.#validator !== undefined) return this.get(key, options).then((value) => value !== undefined)
-    return this.#get(key, options, this.#decoders.presence)
+    return this.#get('has', key, options, this.#decoders.presence)
   }
 
   /**
@@ -166,7 +171,7 @@ export class Cache<Value = unknown> {
    */
   set(key: string, value: Value, options: SetOptions = noOptions): Promise<SetResult> {
     try {
-      const settings = callSettingsOf(options, this.#settings)
+      const settings = this.#settingsOf('set', options)
       const command = setCommand(this.#target, key, value, options)
       if (this.#validator !== undefined) return this.#setIfValid(this.#validator, command, settings)
       return this.#write(command, settings, setDecoder)
@@ -178,7 +183,7 @@ export class Cache<Value = unknown> {
   /** Deletes a key, and returns whether this call removed a value. With `ack: 'none'` the result is always false. */
   delete(key: string, options: DeleteOptions = noOptions): Promise<boolean> {
     try {
-      const settings = callSettingsOf(options, this.#settings)
+      const settings = this.#settingsOf('delete', options)
       return this.#write(deleteCommand(this.#target, key, options), settings, deleteDecoder)
     } catch (error) {
       return Promise.reject(error)
@@ -195,6 +200,7 @@ export class Cache<Value = unknown> {
     compute: (value: T | undefined) => T | undefined | Promise<T | undefined>,
     options: UpdateOptions = noOptions,
   ): Promise<T | undefined> {
+    this.#check('update', options)
     return this.#engine.runWhole(() => update(this.#context, key, compute, options))
   }
 
@@ -223,13 +229,13 @@ export class Cache<Value = unknown> {
    * removes the expiry if neither the call nor the cache has a `ttlMs`.
    */
   async touch(key: string, options: TouchOptions = noOptions): Promise<boolean> {
-    const settings = callSettingsOf(options, this.#settings)
+    const settings = this.#settingsOf('touch', options)
     return this.#write(touchCommand('touch', this.#target, key, options), settings, touchDecoder)
   }
 
   /** Atomically returns the value and sets a new TTL, like Redis `GETEX`. Returns undefined on a miss. */
   async getAndTouch<T = Value>(key: string, options: TouchOptions = noOptions): Promise<T | undefined> {
-    const settings = callSettingsOf(options, this.#settings)
+    const settings = this.#settingsOf('getAndTouch', options)
     const command = touchCommand('get-and-touch', this.#target, key, options)
     const read = this.#write(command, settings, this.#decoders.changedValue) as Promise<T | undefined>
     return this.#validator?.value(key, read, settings) ?? read
@@ -241,7 +247,7 @@ export class Cache<Value = unknown> {
    * RINGHOLD_VALUE_TOO_LARGE.
    */
   async take<T = Value>(key: string, options: TakeOptions = noOptions): Promise<T | undefined> {
-    const settings = callSettingsOf(options, this.#settings)
+    const settings = this.#settingsOf('take', options)
     const command = takeCommand(this.#target, key, options)
     const read = this.#write(command, settings, this.#decoders.changedValue) as Promise<T | undefined>
     return this.#validator?.value(key, read, settings) ?? read
@@ -255,7 +261,7 @@ export class Cache<Value = unknown> {
     keys: Iterable<string>,
     options: CallOptions & ManyOptions = noOptions,
   ): Promise<(T | undefined)[]> {
-    const settings = callSettingsOf(options, this.#settings)
+    const settings = this.#settingsOf('getMany', options)
     const requested = listOf(keys, 'keys')
     const read = this.#getMany<T>(requested, settings, options)
     return this.#validator?.values(requested, read, settings) ?? read
@@ -284,8 +290,9 @@ export class Cache<Value = unknown> {
     entries: Iterable<SetEntry<Value>>,
     options: SetOptions & ManyOptions = noOptions,
   ): Promise<SetResult[]> {
-    const settings = callSettingsOf(options, this.#settings)
+    const settings = this.#settingsOf('setMany', options)
     const given = listOf(entries, 'entries (for an object, pass Object.entries(object))')
+    for (const entry of given) if (Array.isArray(entry) && entry[2] !== undefined) this.#check('setMany', entry[2])
     const commands = given.map((entry) => setCommandOf(this.#target, entry, options))
     const ownSettings = new Map<CountedSet, CallSettings>()
     for (const [at, [, , own]] of given.entries()) {
@@ -300,7 +307,7 @@ export class Cache<Value = unknown> {
 
   /** Deletes keys, and returns how many values this call removed. Rejects with RINGHOLD_PARTIAL if some keys failed. */
   async deleteMany(keys: Iterable<string>, options: DeleteOptions & ManyOptions = noOptions): Promise<number> {
-    const settings = callSettingsOf(options, this.#settings)
+    const settings = this.#settingsOf('deleteMany', options)
     const requested = [...new Set(listOf(keys, 'keys'))]
     const commands = requested.map((key) => deleteCommand(this.#target, key, options))
     const deleted = await this.#executeMany(requested, commands, {
@@ -404,11 +411,13 @@ export class Cache<Value = unknown> {
    * is returned exactly once. `timeoutMs` applies to each page.
    */
   async *keys(options: KeysOptions = noOptions): AsyncGenerator<string> {
+    this.#check('keys', options)
     for await (const keys of this.#pages(options)) yield* keys
   }
 
   /** Iterates over keys and their values, with the same options and guarantees as `keys`. */
   async *entries<T = Value>(options: ListOptions = noOptions): AsyncGenerator<[key: string, value: T]> {
+    this.#check('entries', options)
     const { prefix, ...others } = options
     for await (const keys of this.#pages(options)) {
       for (let at = 0; at < keys.length; at += entriesPerBatch) {
@@ -423,15 +432,17 @@ export class Cache<Value = unknown> {
   }
 
   /** Returns the number of keys, or of keys with a prefix. `timeoutMs` defaults to 60,000. */
-  count(options: ListOptions = noOptions): Promise<number> {
+  async count(options: ListOptions = noOptions): Promise<number> {
+    this.#check('count', options)
     return this.#engine.runWhole(() => countOf(this.#listingContext, options))
   }
 
   /**
    * Deletes every entry of this cache, or those with a prefix. `timeoutMs` defaults to 60,000. Rejects with
-   * RINGHOLD_BAD_OPTION if `prefix` is present but empty or undefined.
+   * RINGHOLD_BAD_OPTION if `prefix` is present but empty or undefined, and for any other selection.
    */
-  clear(options: ListOptions = noOptions): Promise<void> {
+  async clear(options: ListOptions = noOptions): Promise<void> {
+    this.#check('clear', options)
     return this.#invalidating(options, () => {
       this.#context.loads.supersedeAll(this.name, { prefix: options?.prefix })
       return this.#engine.near.clearing(this.name, clear(this.#listingContext, options))
@@ -440,6 +451,7 @@ export class Cache<Value = unknown> {
 
   /** Deletes every entry of this cache that has the tag, or any of the tags in an array. */
   async invalidateTag(tag: string | readonly string[], options: CallOptions = noOptions): Promise<void> {
+    this.#check('invalidateTag', options)
     const tags = typeof tag === 'string' ? [tag] : listOf(tag, 'tags')
     return this.#invalidating(options, () => {
       this.#context.loads.supersedeAll(this.name, { tags })
@@ -453,7 +465,7 @@ export class Cache<Value = unknown> {
    */
   exportEntry(key: string, options: CallOptions = noOptions): Promise<ExportedEntry | undefined> {
     try {
-      const settings = callSettingsOf(options, this.#settings)
+      const settings = this.#settingsOf('exportEntry', options)
       return this.#engine.run(getWithTagsCommand(this.#target, key), settings, exportDecoder(Date.now()))
     } catch (error) {
       return Promise.reject(error)
@@ -466,7 +478,7 @@ export class Cache<Value = unknown> {
    */
   importEntry(key: string, entry: ExportedEntry, options: ImportOptions = noOptions): Promise<SetResult | undefined> {
     try {
-      const settings = callSettingsOf(options, this.#settings)
+      const settings = this.#settingsOf('importEntry', options)
       const command = importCommand(this.#target, key, entry, options)
       return command === undefined ? Promise.resolve(undefined) : this.#write(command, settings, setDecoder)
     } catch (error) {
@@ -486,6 +498,16 @@ export class Cache<Value = unknown> {
   /** @internal Queues an adapter's failed step of an invalidation for a retry in the background. */
   [invalidateLater](tags: readonly string[], step: AdapterStep): void {
     this.#engine.lateDeletes.addTags(this.name, tags, step)
+  }
+
+  #check(method: Method, options: unknown): void {
+    checkOptions(method, options, this.#engine.events)
+  }
+
+  #settingsOf(method: Method, options: CallOptions): CallSettings {
+    if (options === noOptions) return this.#settings
+    this.#check(method, options)
+    return givenSettings(options, this.#settings)
   }
 
   get #listingContext(): ListingContext {
@@ -519,13 +541,15 @@ export class Cache<Value = unknown> {
   }
 
   async #entry<T>(
+    method: Method,
     key: string,
     options: EntryOptions,
     decoder: ResultDecoder<GetCommand, Entry<T> | undefined>,
   ): Promise<Entry<T> | undefined> {
-    if (options === noOptions) return this.#get(key, options, decoder, getWithTagsCommand)
+    if (options === noOptions) return this.#get(method, key, options, decoder, getWithTagsCommand)
     const { node, ...others } = options
-    if (node === undefined) return this.#get(key, others, decoder, getWithTagsCommand)
+    if (node === undefined) return this.#get(method, key, others, decoder, getWithTagsCommand)
+    this.#check(method, others)
     const settings = strictSettingsOf(others, this.#settings)
     try {
       const command = getCommand(this.#target, key)
@@ -536,13 +560,14 @@ export class Cache<Value = unknown> {
   }
 
   #get<R>(
+    method: Method,
     key: string,
     options: CallOptions,
     decoder: ResultDecoder<GetCommand, R>,
     commandOf = getCommand,
   ): Promise<R> {
     try {
-      const settings = callSettingsOf(options, this.#settings)
+      const settings = this.#settingsOf(method, options)
       const command = commandOf(this.#target, key)
       const { near } = this.#context
       // The near cache holds decoded values, so a read of the raw bytes bypasses it.

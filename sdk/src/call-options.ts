@@ -105,31 +105,10 @@ export const timeoutMsMax = 86_400_000
 /** The default for an omitted options argument. Calls recognize this object and skip validation. */
 export const noOptions: CallOptions = Object.freeze({})
 
-const callNames = new Set([
-  'timeoutMs',
-  'signal',
-  'failOpen',
-  'ttlMs',
-  'ifAbsent',
-  'ifPresent',
-  'ifVersion',
-  'contentType',
-  'tags',
-  'ack',
-  'minCopies',
-  'onProgress',
-])
 const countNames = new Set(['timeoutMs', 'signal', 'failOpen', 'ttlMs', 'ack', 'initial', 'min', 'max'])
 const cacheNames = new Set(['timeoutMs', 'failOpen', 'ttlMs', 'nearCache', 'codec', 'schema'])
 
-/** Validates the options of a call and applies the defaults. Throws RINGHOLD_BAD_OPTION. */
-export function callSettingsOf(options: CallOptions, defaults: CallSettings): CallSettings {
-  if (options === noOptions) return defaults
-  checkCallOptions(options)
-  return givenSettings(options, defaults)
-}
-
-/** Works like `callSettingsOf`, for options whose names have already been validated. */
+/** Validates the values of a call's options, and applies the defaults. Throws RINGHOLD_BAD_OPTION. */
 export function givenSettings(options: CallOptions, defaults: CallSettings): CallSettings {
   const { timeoutMs = defaults.timeoutMs, failOpen = defaults.failOpen, signal } = options
   if (timeoutMs !== defaults.timeoutMs) checkTimeoutMs(timeoutMs)
@@ -163,7 +142,7 @@ export function entrySettingsOf({ timeoutMs, signal, failOpen }: CallOptions, ca
  * cache, but then rejects at once in a known outage.
  */
 export function strictSettingsOf(options: CallOptions, cache: CallSettings): CallSettings {
-  const settings = callSettingsOf(options, cache)
+  const settings = givenSettings(options, cache)
   return { ...settings, failOpen: options.failOpen === true, isOptional: settings.failOpen }
 }
 
@@ -187,14 +166,6 @@ export function cacheSettingsOf(
   if (ttlMs !== undefined) checkTtlMs(ttlMs, Date.now)
   const hasDefaultTimeout = client.hasDefaultTimeout && options.timeoutMs === undefined
   return { timeoutMs, hasDefaultTimeout, failOpen, ttlMs, codec, signal: undefined }
-}
-
-/**
- * Throws RINGHOLD_BAD_OPTION for an unknown call option. If `ttl` or a bare number were ignored, the entry would never
- * expire.
- */
-export function checkCallOptions(options: unknown): void {
-  checkNames(options, callNames, 'a call')
 }
 
 /** Throws RINGHOLD_BAD_OPTION unless the timeout is a positive number of milliseconds, at most one day. */

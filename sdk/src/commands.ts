@@ -3,7 +3,7 @@
  * sent.
  */
 
-import { type CallOptions, checkCallOptions } from './call-options.ts'
+import type { CallOptions } from './call-options.ts'
 import { type Codec, encode } from './codecs/codec.ts'
 import { badOption } from './protocol/bad-option.ts'
 import {
@@ -291,7 +291,6 @@ export function setCommandOf(target: Target, entry: SetEntry, options: SetOption
   }
   const [key, value, own] = entry as SetEntry
   if (own === undefined) return setCommand(target, key, value, options)
-  checkCallOptions(own)
   const given = Object.entries(own).filter(([, option]) => option !== undefined)
   return setCommand(target, key, value, { ...options, ...Object.fromEntries(given) })
 }

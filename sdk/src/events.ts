@@ -63,10 +63,10 @@ export class Events {
     this.#emitter.off(event, listener as (...args: unknown[]) => void)
   }
 
-  /** Prints a process warning about a bug or a likely mistake in the application, once per client and code. */
-  warn(code: string, message: string): void {
-    if (this.#warned.has(code)) return
-    this.#warned.add(code)
+  /** Prints a process warning about a bug or a likely mistake in the application, once per client and kind. */
+  warn(code: string, message: string, kind = code): void {
+    if (this.#warned.has(kind)) return
+    this.#warned.add(kind)
     process.emitWarning(message, { type: 'RingholdWarning', code })
   }
 

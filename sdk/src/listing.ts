@@ -39,12 +39,15 @@ export interface ListingContext {
 const pageKeys = 5_000
 /** The default timeout of `count` and `clear`. It is long because their duration grows with the size of the cache. */
 const bulkTimeoutMs = 60_000
+/** How long `clear` may take to find out whether a prefix that looks like a pattern matches anything. */
+const patternCheckMs = 2_000
 
 /** Yields the keys of a cache page by page, each key once. The timeout applies to each page separately. */
 export async function* pagesOf(context: ListingContext, options: KeysOptions): AsyncGenerator<string[]> {
   const { includeStale, ...others } = options
   const { prefix, settings } = selectionOf(context, others)
   let cursor: string | undefined
+  let count = 0
   const fetchPage = (stale?: 'true') => {
     const path = pathOf(context, 'keys', { prefix, cursor, limit: String(pageKeys), stale })
     const page = send(context, { command: 'keys', prefix }, { method: 'GET', paths: [path], settings })
@@ -57,16 +60,26 @@ export async function* pagesOf(context: ListingContext, options: KeysOptions): A
       throw error
     })
     if (page === undefined) return
+    count += page.keys.length
     yield page.keys
     cursor = page.cursor
   } while (cursor !== undefined)
+  warnOfPattern(context, prefix, count)
 }
 
 export async function countOf(context: ListingContext, options: ListOptions): Promise<number> {
   const { prefix, settings } = selectionOf(context, withBulkTimeout(options))
   const paths = [pathOf(context, 'count', { prefix })]
   const answer = await send(context, { command: 'count', prefix }, { method: 'GET', paths, settings })
-  return (answer as { count: number } | undefined)?.count ?? 0
+  const count = (answer as { count: number } | undefined)?.count
+  warnOfPattern(context, prefix, count)
+  return count ?? 0
+}
+
+function warnOfPattern({ engine }: ListingContext, prefix: string | undefined, matches: number | undefined): void {
+  if (matches !== 0 || !prefix?.endsWith('*')) return
+  const text = `No key starts with ${JSON.stringify(prefix.slice(-80))}. A \`prefix\` is not a pattern, so leave out the "*".`
+  engine.events.warn('RINGHOLD_PREFIX_PATTERN', text)
 }
 
 /**
@@ -77,6 +90,13 @@ export async function clear(context: ListingContext, options: ListOptions): Prom
   const { prefix, settings } = selectionOf(context, withBulkTimeout(options))
   if ('prefix' in options && !prefix)
     throw badOption('`prefix` must not be empty or undefined; omit it to clear the whole cache')
+  // The reply to a clear does not say whether it has matched a key. The clear goes ahead even if this count fails.
+  if (prefix?.endsWith('*'))
+    await countOf(context, {
+      prefix,
+      timeoutMs: Math.min(patternCheckMs, settings.timeoutMs / 4),
+      signal: settings.signal,
+    }).catch(() => {})
   const prefixes = prefix === undefined ? [prefix] : storedPrefixesOf(prefix, context.engine.limits)
   const paths = prefixes.map((stored) => pathOf(context, 'keys', { prefix: stored }))
   await send(context, { command: 'clear', prefix }, { method: 'DELETE', paths, settings })

@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { cacheSettingsOf, callSettingsOf } from '#sdk/call-options.js'
+import { cacheSettingsOf, givenSettings } from '#sdk/call-options.js'
 import { Ringhold } from '#sdk/index.js'
 import { clientOptionNames, type RingholdOptions, settingsOf } from '#sdk/options.js'
 
@@ -78,8 +78,8 @@ test("a call's options override its cache's, which override the client's", async
   const client = settingsOf({ nodes, timeoutMs: 1, failOpen: true })
   const usual = cacheSettingsOf({ timeoutMs: 2 }, client)
   t.match(usual, { timeoutMs: 2, failOpen: true })
-  t.match(callSettingsOf({ failOpen: false }, usual), { timeoutMs: 2, failOpen: false })
-  t.match(callSettingsOf({ timeoutMs: 3 }, usual), { timeoutMs: 3, failOpen: true })
+  t.match(givenSettings({ failOpen: false }, usual), { timeoutMs: 2, failOpen: false })
+  t.match(givenSettings({ timeoutMs: 3 }, usual), { timeoutMs: 3, failOpen: true })
 })
 
 test('nodes accepts one URL or an array, which is normalized and deduplicated', async (t) => {

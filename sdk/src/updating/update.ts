@@ -12,7 +12,7 @@
 import type { CacheContext } from '../cache-context.ts'
 import { Task } from '../call/deadlocks.ts'
 import { keyIdOf } from '../call/key-order.ts'
-import { type CallSettings, callSettingsOf } from '../call-options.ts'
+import { type CallSettings, givenSettings } from '../call-options.ts'
 import { decode } from '../codecs/codec.ts'
 import { deleteCommand, getWithTagsCommand, type SetOptions, setCommand } from '../commands.ts'
 import { badOption } from '../protocol/bad-option.ts'
@@ -68,7 +68,7 @@ export async function update<T>(
   if (typeof compute !== 'function')
     throw badOption('`update` requires a function that computes the new value from the current one')
   const { engine, settings, target, validator } = context
-  const call = callSettingsOf(options, settings)
+  const call = givenSettings(options, settings)
   for (const name of reservedNames) {
     if ((options as SetOptions)[name] === undefined) continue
     throw badOption(`\`update\` does not accept \`${name}\`; it always uses compare-and-set and \`ack: 'all'\``)

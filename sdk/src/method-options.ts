@@ -1,0 +1,97 @@
+/**
+ * The options that each of a cache's basic methods uses, and what happens to the others. Programs share one options
+ * object between methods, so an option of another method is refused only if the call would delete more than was asked.
+ */
+import { noOptions } from './call-options.ts'
+import type { Events } from './events.ts'
+import { badOption } from './protocol/bad-option.ts'
+
+const call = ['timeoutMs', 'signal', 'failOpen']
+const conditions = ['ifAbsent', 'ifPresent', 'ifVersion']
+const write = [...call, 'ack', 'minCopies', ...conditions]
+const attributes = ['ttlMs', 'tags', 'contentType']
+const selections = ['tags', 'contentType', ...conditions]
+/** The names that all of these methods accept. */
+const sharedNames = new Set([...write, ...attributes, 'onProgress'])
+
+interface Rule {
+  readonly own: ReadonlySet<string>
+  /** The shared options whose neglect would surprise the caller, and the cure. */
+  readonly surprises: readonly string[]
+  readonly cure: string
+}
+
+const ruleOf = (own: string[], surprises: string[] = [], cure = ''): Rule => ({ own: new Set(own), surprises, cure })
+const onlyPrefix = 'It selects keys only by `prefix`.'
+
+const rules = {
+  get: ruleOf(call),
+  has: ruleOf(call),
+  lookup: ruleOf(call),
+  exportEntry: ruleOf(call),
+  getEntry: ruleOf([...call, 'node']),
+  getBytes: ruleOf([...call, 'node']),
+  getMany: ruleOf([...call, 'onProgress']),
+  set: ruleOf([...write, ...attributes]),
+  setMany: ruleOf([...write, ...attributes, 'onProgress']),
+  update: ruleOf([...call, 'minCopies', ...attributes]),
+  importEntry: ruleOf(write, attributes, 'Change the entry instead.'),
+  delete: ruleOf(write),
+  deleteMany: ruleOf([...write, 'onProgress']),
+  take: ruleOf(write),
+  touch: ruleOf([...write, 'ttlMs']),
+  getAndTouch: ruleOf([...write, 'ttlMs']),
+  keys: ruleOf([...call, 'prefix', 'includeStale'], selections, onlyPrefix),
+  entries: ruleOf([...call, 'prefix'], selections, onlyPrefix),
+  count: ruleOf([...call, 'prefix'], selections, onlyPrefix),
+  clear: ruleOf([...call, 'prefix'], ['minCopies'], 'It reaches every node that is up.'),
+  invalidateTag: ruleOf(call, [...conditions, 'minCopies'], 'It deletes every entry that has the tag.'),
+}
+
+export type Method = keyof typeof rules
+
+/** Throws RINGHOLD_BAD_OPTION for an option that a method refuses, and warns once of each that it ignores. */
+export function checkOptions(method: Method, given: unknown, events: Pick<Events, 'warn'>): void {
+  if (given === noOptions) return
+  const { own, surprises, cure } = rules[method]
+  const warn = (name: string, text: string) => events.warn('RINGHOLD_OPTION_IGNORED', text, `${method} ${name}`)
+  if (own.has('prefix') && !isOptionsObject(given)) {
+    const text = `\`${method}\` takes an object like { prefix: 'user:' }, and no pattern, list or function`
+    if (method === 'clear' || typeof given === 'string') throw badOption(text)
+    if (given !== null) warn('', `${text}, so it selects all keys.`)
+  } else if (typeof given !== 'object' || given === null) {
+    const example = own.has('ttlMs') ? 'ttlMs: 60000' : 'timeoutMs: 500'
+    throw badOption(`the options of \`${method}\` must be an object like { ${example} }, not ${String(given)}`)
+  }
+  const options = given as Readonly<Record<string, unknown>>
+  for (const name in options) {
+    if (own.has(name)) {
+      if (name === 'ifVersion' && isUnconditional(options))
+        warn(
+          name,
+          `\`${method}\` got \`ifVersion: ${options.ifVersion}\`, which is no condition. After a miss, pass \`ifAbsent: true\`, or use \`update\`.`,
+        )
+      if (name === 'minCopies' && !own.has('tags') && method !== 'importEntry' && ignoresMinCopies(options))
+        warn(name, `\`${method}\` ignores \`minCopies\`, unless that is an integer and \`ack\` is 'all'.`)
+    } else if (!sharedNames.has(name))
+      throw badOption(`unknown option \`${name}\` for \`${method}\`; valid options are ${[...own].join(', ')}`)
+    else if (options[name] === undefined || options[name] === false) continue
+    else if (method === 'clear' && selections.includes(name))
+      throw badOption(
+        `\`clear\` cannot select entries by \`${name}\`, so nothing was deleted; use \`prefix\` or \`invalidateTag\``,
+      )
+    else if (surprises.includes(name)) warn(name, `\`${method}\` ignores the option \`${name}\`. ${cure}`)
+  }
+}
+
+function isOptionsObject(given: unknown): boolean {
+  return Object.prototype.toString.call(given) === '[object Object]' && !(Symbol.iterator in (given as object))
+}
+
+function isUnconditional({ ifVersion, ifAbsent, ifPresent }: Readonly<Record<string, unknown>>): boolean {
+  return (ifVersion === undefined || ifVersion === null) && !ifAbsent && !ifPresent
+}
+
+function ignoresMinCopies({ minCopies, ack = 'all' }: Readonly<Record<string, unknown>>): boolean {
+  return minCopies !== undefined && (ack !== 'all' || !Number.isInteger(minCopies))
+}
