@@ -193,7 +193,8 @@ export class Engine implements CallParts {
         this.#endCallsInOutage()
         for (const feature of this.#features) feature.fetchUnanswered?.()
       },
-      onError: (error) => this.events.report(error),
+      // Calls report a failed fetch themselves, by rejecting or by failing open.
+      onError: (error) => this.events.report(error, false),
     })
     this.routing = new RoutingChoice({
       ...shared,
@@ -532,7 +533,7 @@ export class Engine implements CallParts {
     const change = new RingholdError('RINGHOLD_FLEET_CHANGED', { detail, node: topology.node })
     this.near.clearAll()
     for (const feature of this.#features) feature.fleetChanged?.(change)
-    this.events.emit('error', change)
+    this.events.fail(change)
   }
 
   #setStatus(status: Exclude<ClientStatus, 'away'>): void {

@@ -1,6 +1,7 @@
 import { EventEmitter } from 'node:events'
 import type { LateDelete } from './call/late-deletes.ts'
 import type { LateInvalidation } from './call/late-invalidations.ts'
+import { isTlsAdvice } from './protocol/connection-advice.ts'
 import type { RingholdError } from './protocol/index.ts'
 import { type Runtime, soon } from './time/timers.ts'
 
@@ -21,7 +22,7 @@ export interface RingholdEvents {
   /**
    * A failure that no call reports, such as a failed topology fetch or one suppressed by `failOpen`. It is never
    * thrown. Repeats of the same failure on the same node are emitted once every ten seconds; `stats()` counts all of
-   * them.
+   * them. Without a listener, a failure that will not pass by itself prints one process warning.
    */
   error: [error: RingholdError]
   /** A delete whose failure was hidden by `failOpen` has been queued for a background retry, completed or abandoned. */
@@ -71,14 +72,26 @@ export class Events {
   }
 
   /** Emits an error, unless the same failure was emitted within the last ten seconds. */
-  report(error: RingholdError): void {
+  report(error: RingholdError, isLasting?: boolean): void {
     const failure = `${error.code} ${error.facts.node}`
     const nowMs = this.#runtime.now()
     if (nowMs - (this.#emittedMs.get(failure) ?? Number.NEGATIVE_INFINITY) < quietMs) return
     if (this.#emittedMs.size >= failuresMax) this.#emittedMs.clear()
     // An error without a listener does not count as emitted, so a listener that is added later gets the next one.
     if (this.#emitter.listenerCount('error') > 0) this.#emittedMs.set(failure, nowMs)
-    this.emit('error', error)
+    this.fail(error, isLasting)
+  }
+
+  /** Emits an error. Without a listener, it warns once of each kind of failure that will not pass by itself. */
+  fail(error: RingholdError, isLasting?: boolean): void {
+    soon(() => {
+      if (this.#emitter.listenerCount('error') > 0) this.#emitter.emit('error', error)
+      else if (!this.#warned.has(error.code) && (isLasting ?? needsCorrection(error)))
+        this.warn(
+          error.code,
+          `No call reports this failure: ${error.message} To see each one, listen for the client's "error" event.`,
+        )
+    })
   }
 
   emit<E extends keyof RingholdEvents>(event: E, ...args: RingholdEvents[E]): void {
@@ -86,4 +99,13 @@ export class Events {
       if (this.#emitter.listenerCount(event) > 0) this.#emitter.emit(event, ...args)
     })
   }
+}
+
+const lastingCode =
+  /^RINGHOLD_(UNAUTHORIZED|FORBIDDEN|WRONG_HOST|UNSUPPORTED|VALUE_TOO_LARGE|HANDLER_FAILED|NOT_A_\w+|BAD_(KEY|CACHE|TTL|OPTION|REQUEST))$/
+
+/** Returns whether a failure recurs until the program or its settings are corrected. */
+function needsCorrection({ code, cause, advice }: RingholdError): boolean {
+  const isWrapper = code === 'RINGHOLD_NO_NODES' || code === 'RINGHOLD_PARTIAL'
+  return lastingCode.test(isWrapper ? String((cause as RingholdError | undefined)?.code) : code) || isTlsAdvice(advice)
 }

@@ -18,7 +18,7 @@ export function jsonOf(value: unknown): string {
     json = JSON.stringify(value)
   } catch (cause) {
     throw badValue(
-      `the value cannot be serialized as JSON: ${cause instanceof Error ? cause.message : String(cause)}`,
+      `the value cannot be serialized as JSON: ${cause instanceof Error ? cause.message : String(cause)}${/BigInt/.test(String(cause)) ? '; use the typedJson codec' : ''}`,
       cause,
     )
   }

@@ -90,11 +90,16 @@ function failedFetch(
     return `${labels.get(url) ?? url} (${typeof failure === 'string' ? failure : (failure.facts.detail ?? failure.code)})`
   })
   const advice = errors.map(([url, error]) => addressAdviceOf(error, url)).find((text) => text !== undefined)
+  const cause = errors.find(([, error]) => isRefusal(error))?.[1]
   const unauthorized = errors.findLast(([, { code }]) => code === 'RINGHOLD_UNAUTHORIZED')?.[1]
   return {
     error:
       unauthorized ??
-      new RingholdError('RINGHOLD_NO_NODES', { detail: `no node could be reached: ${reports.join(', ')}`, advice }),
+      new RingholdError('RINGHOLD_NO_NODES', {
+        detail: `no node could be reached: ${reports.join(', ')}`,
+        advice,
+        cause,
+      }),
     foreignUrls: errors.filter(([, error]) => isOtherFleet(error)).map(([url]) => url),
     isRefused: errors.some(([, error]) => isRefusal(error)),
   }

@@ -7,17 +7,29 @@
  */
 import { badValue } from '../codecs/json.ts'
 
+export interface BatchChecks {
+  /** Called before the loader is called a second time. */
+  onReordered(): void
+  /** Called with a key of a Map or object that has none of `allKeys`, which are the keys of the whole call. */
+  onUnmatched(key: string): void
+  readonly allKeys: readonly string[]
+}
+
 /**
- * Returns one value for each key, in the order of `keys`. `onReordered` is called before the loader is called a second
- * time. Throws RINGHOLD_BAD_VALUE if the loader's result cannot be matched to the keys.
+ * Returns one value for each key, in the order of `keys`.
+ * Throws RINGHOLD_BAD_VALUE if the loader's result cannot be matched to the keys.
  */
 export async function loadBatch(
   keys: readonly string[],
   loader: (keys: string[]) => unknown,
-  onReordered: () => void,
+  { onReordered, onUnmatched, allKeys }: BatchChecks,
 ): Promise<readonly unknown[]> {
   const first = await callOnce(keys, loader)
-  if ('values' in first) return first.values
+  if ('values' in first) {
+    const stray = first.values.every((value) => value === undefined) ? strayKeyOf(first.result, allKeys) : undefined
+    if (stray !== undefined) onUnmatched(stray)
+    return first.values
+  }
   onReordered()
   const second = await callOnce(first.newOrder, loader)
   if (!('values' in second)) {
@@ -36,7 +48,9 @@ export async function loadBatch(
 async function callOnce(
   keys: readonly string[],
   loader: (keys: string[]) => unknown,
-): Promise<{ readonly values: readonly unknown[] } | { readonly newOrder: readonly string[] }> {
+): Promise<
+  { readonly values: readonly unknown[]; readonly result?: object } | { readonly newOrder: readonly string[] }
+> {
   const argument = [...keys]
   let sorted: readonly unknown[] = []
   // Override `sort` on the array of keys to record the order that the loader sorts them into. The loader may then empty
@@ -50,7 +64,7 @@ async function callOnce(
   Object.defineProperty(argument, 'sort', { value: sort, configurable: true, writable: true })
   const result = await loader(argument)
   const values = valuesOf(keys, result)
-  if (!Array.isArray(result)) return { values }
+  if (!Array.isArray(result)) return { values, result: result as object }
   const newOrder = newOrderOf(keys, argument) ?? newOrderOf(keys, sorted)
   return newOrder === undefined ? { values } : { newOrder }
 }
@@ -64,6 +78,14 @@ function newOrderOf(keys: readonly string[], changed: readonly unknown[]): reado
   const present = [...new Set(changed.map(textOf))].flatMap((key) => positions.get(key as string) ?? [])
   if (present.every((position, at) => position > (present[at - 1] ?? -1))) return undefined
   return [...new Set([...present.map((position) => keys[position] as string), ...keys])]
+}
+
+function strayKeyOf(result: object | undefined, allKeys: readonly string[]): string | undefined {
+  if (result === undefined) return undefined
+  const isMap = Object.prototype.toString.call(result) === '[object Map]'
+  const returned = isMap ? Array.from((result as Map<unknown, unknown>).keys(), textOf) : Object.keys(result)
+  const requested = new Set<unknown>(allKeys)
+  return returned.some((key) => requested.has(key)) ? undefined : returned[0]
 }
 
 function valuesOf(keys: readonly string[], result: unknown): readonly unknown[] {

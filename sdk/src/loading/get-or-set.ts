@@ -208,7 +208,13 @@ export async function getOrSetMany<T>(
       abortable.signal.throwIfAborted()
       engine.events.warn('RINGHOLD_KEYS_REORDERED', reorderedWarning(target.cache))
     }
-    return loadBatch(missing, (argument) => loadMissing(argument, loadContextOf(abortable)), onReordered)
+    const onUnmatched = (other: string) =>
+      engine.events.warn('RINGHOLD_KEYS_UNMATCHED', unmatchedWarning(target.cache, missing[0] as string, other))
+    return loadBatch(missing, (argument) => loadMissing(argument, loadContextOf(abortable)), {
+      onReordered,
+      onUnmatched,
+      allKeys,
+    })
   }
   const caller = new Caller({ context, settings, load, isBatch: true }, nextTime())
   const requested = commands.map(
@@ -257,6 +263,11 @@ function loadContextOf(abortable: Abortable): LoadContext {
 function lockedError(key: string): RingholdError {
   const detail = `the key ${JSON.stringify(key.slice(0, 80))} holds a lock`
   return new RingholdError('RINGHOLD_LOAD_NOT_STORED', { detail, advice: 'Give the lock a key of its own.' })
+}
+
+function unmatchedWarning(cache: string, requested: string, returned: string): string {
+  const [one, other] = [requested, returned].map((key) => JSON.stringify(key.slice(0, 80)))
+  return `A \`getOrSetMany\` loader for the cache "${cache}" was given keys such as ${one}, but returned only others, such as ${other}, so all count as missing. Return each value under the key that the loader was given.`
 }
 
 function reorderedWarning(cache: string): string {
@@ -371,7 +382,7 @@ class Caller {
       const joined = (this.#failedJoins?.get(key) ?? 0) < failedJoinsMax ? loads.flightFor(reader) : undefined
       const flight = joined ?? loads.begin(reader, typeof tags === 'function' ? [] : tags)
       if (joined === undefined) {
-        if (found === 'locked') context.engine.events.report(lockedError(key))
+        if (found === 'locked') context.engine.events.report(lockedError(key), true)
         const readLease = found === undefined ? loads.takeLease(reader) : undefined
         missing.push({ key, command, flight, isWritable: typeof found !== 'string', version, canServeStale, readLease })
       }
@@ -516,7 +527,7 @@ function shared({ near, validator }: LoadingCache, value: unknown, contentType: 
  */
 function readFailed(engine: Engine, error: unknown): 'unreachable' {
   if (!(error instanceof RingholdError) || error.code === 'RINGHOLD_CLOSED') throw error
-  engine.events.emit('error', error)
+  engine.events.fail(error)
   return 'unreachable'
 }
 

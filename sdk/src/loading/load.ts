@@ -289,7 +289,7 @@ function unstorable(
   const detail = `the \`ttlMs\` or \`tags\` function failed for ${namesOf([load])}`
   const error =
     cause instanceof RingholdError ? cause : new RingholdError('RINGHOLD_LOAD_NOT_STORED', { detail, cause })
-  context.engine.events.emit('error', error)
+  context.engine.events.fail(error, true)
   return { load, result, tags: fixedTagsOf(settings), write: undefined }
 }
 
@@ -393,7 +393,7 @@ function fail(request: LoadRequest, loads: readonly Load[], error: unknown, caus
     for (const { command, version } of stale) request.context.loads.noteFailure(command, version as Version)
   if (stale.length > 0) {
     const detail = `reloading ${namesOf(stale)} failed`
-    engine.events.emit('error', new RingholdError('RINGHOLD_LOAD_FAILED', { detail, cause: error }))
+    engine.events.fail(new RingholdError('RINGHOLD_LOAD_FAILED', { detail, cause: error }))
   }
   for (const { flight } of loads) flight.end({ type: 'failed', error, by: request, cause })
 }
@@ -422,7 +422,7 @@ function loadedOf({ context: { engine, target }, settings }: LoadRequest, { load
   try {
     if (value !== undefined) checkSize(value, target.limits)
   } catch (error) {
-    engine.events.emit('error', error as RingholdError)
+    engine.events.fail(error as RingholdError)
     return { load, result, tags, write: undefined }
   }
   const freshMs = ownTtlMs ?? target.ttlMs
@@ -468,7 +468,7 @@ async function store(request: LoadRequest, loaded: readonly Loaded[]): Promise<v
       read: ({ type }) => type === 'created' || type === 'replaced',
       whenUnreachable: false,
       onError: (error) => {
-        engine.events.emit('error', error)
+        engine.events.fail(error)
         return false
       },
     },

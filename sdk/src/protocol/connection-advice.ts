@@ -24,6 +24,10 @@ export function tlsAdviceOf(error: unknown): string | undefined {
   return tlsAdvice.find(([pattern]) => pattern.test(code))?.[1]
 }
 
+export function isTlsAdvice(advice: string): boolean {
+  return tlsAdvice.some(([, text]) => text === advice)
+}
+
 /** Returns advice on a failed request for the topology at `url`, or undefined if the node is probably just down. */
 export function addressAdviceOf(error: unknown, url: string): string | undefined {
   if (!/^(UND_ERR_SOCKET|ECONNRESET|EPIPE|HPE_\w+)$/.test(socketCodeOf(error))) return tlsAdviceOf(error)
