@@ -193,7 +193,8 @@ export class NearCache {
     }
     heardBy.pollIfDue(this.#dependencies.runtime.now())
     present.renew({ ...requested, stream: heardBy }, hit.ttlMs, this.settings.ttlMs)
-    if (!outcome.isKnown) this.#entries.set(key, present, { size })
+    // The key is copied, because V8 keeps the whole string from which it may have been cut.
+    if (!outcome.isKnown) this.#entries.set(Buffer.from(key).toString(), present, { size })
     return present
   }
 
