@@ -49,8 +49,41 @@ export interface NearCacheOptions {
   readonly ttlMs?: number | undefined
 }
 
+/** The options of the loading methods for which a cache can have defaults. */
+export interface LoadDefaults {
+  /**
+   * Stale-while-revalidate: for this many milliseconds after `ttlMs`, the stale value is returned while one caller
+   * reloads it. Default: 0.
+   */
+  readonly staleMs?: number | undefined
+  /** For this many milliseconds after `ttlMs`, the stale value is returned if the load fails. Default: 0. */
+  readonly staleIfErrorMs?: number | undefined
+  /**
+   * How many milliseconds to wait for a load while `staleIfErrorMs` keeps a stale value available. After that, the
+   * stale value is returned and the load continues in the background. Default: wait until the load ends.
+   */
+  readonly softTimeoutMs?: number | undefined
+  /**
+   * For this many milliseconds after a reload has failed, this client serves the stale value without loading again.
+   * Default: 0.
+   */
+  readonly errorBackoffMs?: number | undefined
+  /** The timeout for a load in milliseconds, after which its signal is aborted. Default: 30,000. */
+  readonly loadTimeoutMs?: number | undefined
+  /**
+   * How many milliseconds to cache a load result of undefined or null. By default undefined is not stored, and null is
+   * stored like any value.
+   */
+  readonly missingTtlMs?: number | undefined
+  /**
+   * The largest fraction of `ttlMs` (0 to 1) by which the TTL is randomly shortened, so that entries do not expire
+   * together. Default: 0.
+   */
+  readonly jitter?: number | undefined
+}
+
 /** The options of a cache. They apply to every call that does not override them. */
-export interface CacheOptions {
+export interface CacheOptions extends LoadDefaults {
   /** Default: `timeoutMs` of the client. */
   readonly timeoutMs?: number | undefined
   /** Default: `failOpen` of the client. */
@@ -97,6 +130,7 @@ export function isOptional(settings: CallSettings): boolean {
 export interface CacheSettings extends CallSettings {
   readonly ttlMs: number | undefined
   readonly codec: Codec | undefined
+  readonly loading: typeof builtInLoadDefaults
 }
 
 /** The longest allowed timeout: one day. */
@@ -106,7 +140,17 @@ export const timeoutMsMax = 86_400_000
 export const noOptions: CallOptions = Object.freeze({})
 
 const countNames = new Set(['timeoutMs', 'signal', 'failOpen', 'ttlMs', 'ack', 'initial', 'min', 'max'])
-const cacheNames = new Set(['timeoutMs', 'failOpen', 'ttlMs', 'nearCache', 'codec', 'schema'])
+const builtInLoadDefaults = {
+  staleMs: 0,
+  staleIfErrorMs: 0,
+  softTimeoutMs: undefined as number | undefined,
+  errorBackoffMs: 0,
+  loadTimeoutMs: 30_000,
+  missingTtlMs: undefined as number | undefined,
+  jitter: 0,
+}
+export const loadDefaultNames: readonly string[] = Object.keys(builtInLoadDefaults)
+const cacheNames = new Set(['timeoutMs', 'failOpen', 'ttlMs', 'nearCache', 'codec', 'schema', ...loadDefaultNames])
 
 /** Validates the values of a call's options, and applies the defaults. Throws RINGHOLD_BAD_OPTION. */
 export function givenSettings(options: CallOptions, defaults: CallSettings): CallSettings {
@@ -165,7 +209,23 @@ export function cacheSettingsOf(
   checkFailOpen(failOpen)
   if (ttlMs !== undefined) checkTtlMs(ttlMs, Date.now)
   const hasDefaultTimeout = client.hasDefaultTimeout && options.timeoutMs === undefined
-  return { timeoutMs, hasDefaultTimeout, failOpen, ttlMs, codec, signal: undefined }
+  return { timeoutMs, hasDefaultTimeout, failOpen, ttlMs, codec, signal: undefined, loading: loadDefaultsOf(options) }
+}
+
+/** Validates loading options, and applies the defaults. Throws RINGHOLD_BAD_OPTION or RINGHOLD_BAD_TTL. */
+export function loadDefaultsOf(options: LoadDefaults, defaults = builtInLoadDefaults): CacheSettings['loading'] {
+  const { staleMs = defaults.staleMs, staleIfErrorMs = defaults.staleIfErrorMs, jitter = defaults.jitter } = options
+  const { softTimeoutMs = defaults.softTimeoutMs, errorBackoffMs = defaults.errorBackoffMs } = options
+  const { loadTimeoutMs = defaults.loadTimeoutMs, missingTtlMs = defaults.missingTtlMs } = options
+  if (missingTtlMs !== undefined) checkTtlMs(missingTtlMs, Date.now)
+  if (staleMs !== 0) checkTtlMs(staleMs, Date.now)
+  if (staleIfErrorMs !== 0) checkTtlMs(staleIfErrorMs, Date.now)
+  checkTimeoutMs(loadTimeoutMs, 'loadTimeoutMs')
+  if (softTimeoutMs !== undefined && softTimeoutMs !== 0) checkTimeoutMs(softTimeoutMs, 'softTimeoutMs')
+  if (errorBackoffMs !== 0) checkTimeoutMs(errorBackoffMs, 'errorBackoffMs')
+  if (typeof jitter !== 'number' || !(jitter >= 0 && jitter <= 1))
+    throw badOption('`jitter` must be a number from 0 to 1')
+  return { staleMs, staleIfErrorMs, softTimeoutMs, errorBackoffMs, loadTimeoutMs, missingTtlMs, jitter }
 }
 
 /** Throws RINGHOLD_BAD_OPTION unless the timeout is a positive number of milliseconds, at most one day. */

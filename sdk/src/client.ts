@@ -1,6 +1,14 @@
 /** The client of a fleet. */
 import { Cache } from './cache.ts'
-import { type CacheOptions, checkTimeoutMs, noOptions } from './call-options.ts'
+import { pingFleet } from './call/plain-calls.ts'
+import {
+  type CacheOptions,
+  type CallOptions,
+  checkNames,
+  checkTimeoutMs,
+  noOptions,
+  strictSettingsOf,
+} from './call-options.ts'
 import { type ClientState, type ClientStats, clientStateOf } from './client-state.ts'
 import { storedKeyOf } from './commands.ts'
 import { Engine } from './engine.ts'
@@ -12,10 +20,12 @@ import { grantAdapterAccess } from './pubsub/adapter-access.ts'
 import type { PublishOptions } from './pubsub/arguments.ts'
 import type { ChannelOrPattern, MessageHandler, SubscribeOptions, Subscription } from './pubsub/subscription.ts'
 import type { Ring } from './ring/index.ts'
-import type { ValidatedCache, ValidatedCacheOptions } from './validated-cache.ts'
+import type { CacheWithSchema, ValidatedCache, ValidatedCacheOptions } from './validated-cache.ts'
 
 /** How long `close()` waits for calls in flight by default. */
 export const closeTimeoutMs = 5000
+
+const pingNames = new Set(['timeoutMs', 'signal'])
 
 /**
  * A client of a fleet (cluster). It is also a handle for the cache named by the `cache` option (default: 'default').
@@ -82,7 +92,7 @@ export class Ringhold extends Cache {
    */
   cache<Value = unknown>(name: string, options?: CacheOptions & { readonly schema?: undefined }): Cache<Value>
   /** Returns a handle for a named cache whose values are validated by `schema`, and whose types follow from it. */
-  cache<Value, Input = Value>(name: string, options: ValidatedCacheOptions<Value, Input>): ValidatedCache<Value, Input>
+  cache<Value, Input = Value>(name: string, options: ValidatedCacheOptions<Value, Input>): CacheWithSchema<Value, Input>
   // The plain signature comes first for options of type `any`, and last for `ReturnType` and `Parameters`.
   cache<Value = unknown>(name: string, options?: CacheOptions): Cache<Value>
   cache(name: string, options?: CacheOptions): Cache | ValidatedCache<unknown> {
@@ -116,6 +126,14 @@ export class Ringhold extends Cache {
     if (typeof second === 'function' || third !== undefined)
       return pubsub.subscribe(to, second as MessageHandler | undefined, third ?? noOptions)
     return pubsub.subscribe(to, undefined, second ?? noOptions)
+  }
+
+  /** Resolves when a node of the fleet has answered and accepted the access token. It never fails open. */
+  async ping(options: Omit<CallOptions, 'failOpen'> = noOptions): Promise<void> {
+    checkNames(options, pingNames, 'ping')
+    const engine = this.#engine
+    const settings = strictSettingsOf(options, { ...engine.settings, signal: undefined })
+    await engine.runWhole(() => pingFleet(engine, settings))
   }
 
   get status(): ClientStatus {

@@ -27,6 +27,30 @@ export interface ValidatedCache<Value, Input = Value>
   extends Omit<Cache<Value>, keyof ValidatedMethods<Value, Input>>,
     ValidatedMethods<Value, Input> {}
 
+/** The type that `client.cache` returns for a schema. If its input and output are the same, it is also a `Cache`. */
+export type CacheWithSchema<Value, Input = Value> = ([Value, Input] extends [Input, Value]
+  ? AssignableToCache<Value>
+  : unknown) &
+  ValidatedCache<Value, Input>
+
+/** A signature that is assignable to any method, but that no call can use. */
+type Uncallable = (this: never) => never
+
+/** Makes a cache with a schema assignable to `Cache`, without the type arguments that could override its schema. */
+export interface AssignableToCache<Value> extends Cache<Value> {
+  get: Uncallable
+  getEntry: Uncallable
+  lookup: Uncallable
+  getMany: Uncallable
+  getAndTouch: Uncallable
+  take: Uncallable
+  entries: Uncallable
+  update: Uncallable
+  getOrSet: Uncallable
+  getOrSetMany: Uncallable
+  wrap: Uncallable
+}
+
 /** What a call returns if its loader returns `Loaded`. A loader that finds nothing may return undefined. */
 type LoadResult<Value, Loaded> = undefined extends Loaded ? Value | undefined : Value
 

@@ -328,6 +328,8 @@ async function listings(work: Workload<Ringhold>, client: Ringhold): Promise<voi
   const rows = client.cache('rows')
   const onRing = () => {}
   await client.on('ring', onRing).off('ring', onRing).once('ring', onRing).connect()
+  // Version 0.6.0 has no `ping`.
+  await client.ping?.().catch(() => {})
   await rows.setMany(entriesOf([...keysOf('row', 150), ...keysOf('old', 2_000)], 50), patient)
   const readAll = async (expected: number, items: AsyncIterable<unknown>) => {
     let count = 0

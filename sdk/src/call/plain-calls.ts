@@ -71,6 +71,16 @@ async function whenReachable(client: PlainCaller): Promise<void> {
   throw error
 }
 
+/** Waits for a fetch of the topology, which tries several nodes, and rejects if that fails. */
+export function pingFleet(client: PlainCaller, settings: CallSettings): Promise<void> {
+  return runPlain(client, settings, async (ended) => {
+    await untilAborted(client.refresher.refresh(), ended).catch(() => {})
+    const detail = `no node answered within ${settings.timeoutMs} ms`
+    if (ended.aborted) throw new RingholdError('RINGHOLD_TIMEOUT', { detail, executed: 'no' })
+    if (client.availability.fetchError !== undefined) throw client.availability.fetchError
+  })
+}
+
 export interface AnyNodeRequest {
   readonly method: 'GET' | 'DELETE' | 'POST'
   readonly cache: string

@@ -14,7 +14,15 @@
 import { Task } from '../call/deadlocks.ts'
 import { settingsAfterWait } from '../call/delayed-calls.ts'
 import { coveredMiss } from '../call/late-invalidations.ts'
-import { type CacheSettings, type CallOptions, checkNames, checkTimeoutMs, givenSettings } from '../call-options.ts'
+import {
+  type CacheSettings,
+  type CallOptions,
+  checkNames,
+  givenSettings,
+  type LoadDefaults,
+  loadDefaultNames,
+  loadDefaultsOf,
+} from '../call-options.ts'
 import { copyOfEncoded, type Encoded, jsonType, lacksCodecFor } from '../codecs/codec.ts'
 import { getWithTagsCommand, listOf } from '../commands.ts'
 import type { Engine } from '../engine.ts'
@@ -52,41 +60,14 @@ import { type Flight, type LoadFailure, type LoadResult, nextTime, type Reader }
  * The options of `getOrSet`. `timeoutMs` and `signal` limit the wait for the cache; `signal` also ends the wait for the
  * load. If `ttlMs` and `tags` are functions, they receive the loaded value, followed by `Args`.
  */
-export interface LoadOptions<T = unknown, Args extends unknown[] = []> extends Omit<CallOptions, 'failOpen'> {
+export interface LoadOptions<T = unknown, Args extends unknown[] = []>
+  extends Omit<CallOptions, 'failOpen'>,
+    LoadDefaults {
   /**
    * How long a loaded value is fresh, in milliseconds. If a function returns 0 or less, the value is not stored.
    * Default: `ttlMs` of the cache, or no expiry.
    */
   readonly ttlMs?: number | OfValue<Exclude<T, undefined>, Args, number> | undefined
-  /**
-   * Stale-while-revalidate: for this many milliseconds after `ttlMs`, the stale value is returned while one caller
-   * reloads it. Default: 0.
-   */
-  readonly staleMs?: number | undefined
-  /** For this many milliseconds after `ttlMs`, the stale value is returned if the load fails. Default: 0. */
-  readonly staleIfErrorMs?: number | undefined
-  /**
-   * How many milliseconds to wait for a load while `staleIfErrorMs` keeps a stale value available. After that, the
-   * stale value is returned and the load continues in the background. Default: wait until the load ends.
-   */
-  readonly softTimeoutMs?: number | undefined
-  /**
-   * For this many milliseconds after a reload has failed, this client serves the stale value without loading again.
-   * Default: 0.
-   */
-  readonly errorBackoffMs?: number | undefined
-  /** The timeout for a load in milliseconds, after which its signal is aborted. Default: 30,000. */
-  readonly loadTimeoutMs?: number | undefined
-  /**
-   * How many milliseconds to cache a load result of undefined or null. By default undefined is not stored, and null is
-   * stored like any value.
-   */
-  readonly missingTtlMs?: number | undefined
-  /**
-   * The largest fraction of `ttlMs` (0 to 1) by which the TTL is randomly shortened, so that entries do not expire
-   * together. Default: 0.
-   */
-  readonly jitter?: number | undefined
   /** The tags to store with a loaded value, as in `set`. A function receives undefined only with `missingTtlMs`. */
   readonly tags?: readonly string[] | OfValue<T, Args, readonly string[]> | undefined
 }
@@ -117,20 +98,7 @@ export interface LoadContext {
   readonly signal: AbortSignal
 }
 
-const defaultLoadTimeoutMs = 30_000
-const loadNames = new Set([
-  'ttlMs',
-  'staleMs',
-  'staleIfErrorMs',
-  'softTimeoutMs',
-  'errorBackoffMs',
-  'loadTimeoutMs',
-  'missingTtlMs',
-  'jitter',
-  'tags',
-  'timeoutMs',
-  'signal',
-])
+const loadNames = new Set(['ttlMs', ...loadDefaultNames, 'tags', 'timeoutMs', 'signal'])
 
 /** The entry that `getOrSet` found in the cache, which may be stale. */
 interface CachedValue {
@@ -575,27 +543,12 @@ function loadSettingsOf<T, Args extends unknown[]>(
   argsOf: (key: string) => Args,
 ): LoadSettings {
   checkNames(options, loadNames, 'getOrSet')
-  const {
-    timeoutMs,
-    signal,
-    ttlMs = defaults.ttlMs,
-    missingTtlMs,
-    tags = noTags,
-    softTimeoutMs,
-    errorBackoffMs = 0,
-  } = options
-  const { staleMs = 0, staleIfErrorMs = 0, loadTimeoutMs = defaultLoadTimeoutMs, jitter = 0 } = options
+  const { timeoutMs, signal, ttlMs = defaults.ttlMs, tags = noTags } = options
   if (ttlMs !== undefined && typeof ttlMs !== 'function') checkTtlMs(ttlMs, Date.now)
-  if (missingTtlMs !== undefined) checkTtlMs(missingTtlMs, Date.now)
-  for (const each of [staleMs, staleIfErrorMs]) if (each !== 0) checkTtlMs(each, Date.now)
-  if (ttlMs === undefined && (staleMs > 0 || staleIfErrorMs > 0)) {
+  const { staleMs, staleIfErrorMs, softTimeoutMs, errorBackoffMs, loadTimeoutMs, missingTtlMs, jitter } =
+    loadDefaultsOf(options, defaults.loading)
+  if (ttlMs === undefined && (options.staleMs || options.staleIfErrorMs))
     throw badOption('`staleMs` and `staleIfErrorMs` require `ttlMs`, on the call or on the cache')
-  }
-  checkTimeoutMs(loadTimeoutMs, 'loadTimeoutMs')
-  if (softTimeoutMs !== undefined && softTimeoutMs !== 0) checkTimeoutMs(softTimeoutMs, 'softTimeoutMs')
-  if (errorBackoffMs !== 0) checkTimeoutMs(errorBackoffMs, 'errorBackoffMs')
-  if (typeof jitter !== 'number' || !(jitter >= 0 && jitter <= 1))
-    throw badOption('`jitter` must be a number from 0 to 1')
   if (tags !== noTags && typeof tags !== 'function') packTags(tags)
   return {
     call: givenSettings({ timeoutMs, signal, failOpen: true }, defaults),

@@ -237,7 +237,7 @@ await use(
   'client',
   client,
   {
-    ...{ connect: [], cache: ['other'], ownerOf: ['a'], nodeUrl: ['node-1'], stats: [] },
+    ...{ connect: [], ping: [], cache: ['other'], ownerOf: ['a'], nodeUrl: ['node-1'], stats: [] },
     ...{ on: ['ring', noop], once: ['ring', noop], off: ['ring', noop], subscribe: ['c', noop], publish: ['c', 1] },
     ...{ set: ['a', 1, { tags: ['t'] }], get: ['a'], getEntry: ['a', { node: 'node-1' }], getBytes: ['a'] },
     ...{ lookup: ['a'], has: ['a'], update: ['a', () => 2], increment: ['n'], decrement: ['n'], exportEntry: ['a'] },
