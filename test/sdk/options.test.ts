@@ -65,7 +65,7 @@ test('an undefined option counts as not given', async (t) => {
   const usual = cacheSettingsOf({ timeoutMs: undefined, failOpen: undefined, ttlMs: undefined }, settingsOf({ nodes }))
   t.strictSame(usual, cacheSettingsOf({}, settingsOf({ nodes })))
   const nothing = { timeoutMs: undefined, failOpen: undefined, signal: undefined }
-  t.strictSame(callSettingsOf(nothing, usual), {
+  t.strictSame(givenSettings(nothing, usual), {
     timeoutMs: 2000,
     hasDefaultTimeout: true,
     failOpen: false,

@@ -1,0 +1,217 @@
+/** An ordinary slip in a program is refused or gets a warning, and a correct program gets none. */
+import { isDeepStrictEqual } from 'node:util'
+import { type Cache, Ringhold, type RingholdOptions } from '@ringhold/sdk'
+import { type Test, test } from 'tap'
+import { Engine } from '#sdk/engine.js'
+import { settingsOf } from '#sdk/options.js'
+import { freePorts } from '#support/free-ports.js'
+import { patienceMs } from '#support/until.js'
+import { sharedFleet } from './in-process-fleet.ts'
+
+let caches = 0
+
+async function setUp(t: Test, options: Partial<RingholdOptions> = {}) {
+  const nodes = (await sharedFleet(1)).map(({ clientUrl }) => clientUrl)
+  const timeouts = { timeoutMs: patienceMs, connectTimeoutMs: patienceMs }
+  const client = await Ringhold.connect({ nodes, cache: `slips-${++caches}`, ...timeouts, ...options })
+  t.teardown(() => client.destroy())
+  const calls = t.capture(process, 'emitWarning')
+  return { client, warnings: () => calls().map(({ args }) => (args[1] as { code: string }).code) }
+}
+
+function schemaOf<T>(parse: (value: T) => T) {
+  const types = undefined as { input: T; output: T } | undefined
+  return {
+    '~standard': { version: 1, vendor: 'tests', types, validate: (value: unknown) => ({ value: parse(value as T) }) },
+  } as const
+}
+
+async function all(items: AsyncIterable<unknown>): Promise<unknown[]> {
+  const found = []
+  for await (const item of items) found.push(item)
+  return found
+}
+
+test('every option of every method takes effect, is refused, warns or is harmless', async (t) => {
+  const { client, warnings } = await setUp(t)
+  const samples = {
+    ...{ timeoutMs: patienceMs, signal: new AbortController().signal, failOpen: true, onProgress: () => {} },
+    ...{ ttlMs: 60_000, tags: ['t'], contentType: 'text/plain', ack: 'one', minCopies: 1, node: client.ownerOf('k') },
+    ...{ ifAbsent: true, ifPresent: true, ifVersion: 1, prefix: 'k', includeStale: true, initial: 1, min: 0, max: 9 },
+    ...{ staleMs: 0, staleIfErrorMs: 0, softTimeoutMs: 1, errorBackoffMs: 1, loadTimeoutMs: patienceMs, jitter: 0 },
+    ...{ missingTtlMs: 1, waitMs: 1, cost: 1, renewTtl: false, descending: true, keepHighest: 1, removeBelow: 0 },
+    ...{ offset: 0, limit: 1, only: 'higher', raw: true, bufferMax: 1 },
+  }
+  const attributes = ['ttlMs', 'tags', 'contentType']
+  const ofWrites = [...attributes, 'ack', 'minCopies', 'ifAbsent', 'ifPresent', 'ifVersion']
+  const entry = { value: Buffer.from('1'), contentType: 'text/plain' }
+  /** For each handle: its methods, their arguments, and the options that they may ignore besides `onProgress`. */
+  const methods: [handle: object, names: string, args: unknown[], harmless?: string[]][] = [
+    [client, 'get has lookup getEntry getBytes exportEntry', ['k'], ofWrites],
+    [client, 'getMany', [['k']], ofWrites],
+    [client, 'delete take touch getAndTouch', ['k'], attributes],
+    [client, 'deleteMany', [['k']], attributes],
+    [client, 'keys entries count', [], ['ttlMs', 'ack', 'minCopies']],
+    [client, 'clear', [], ['ttlMs', 'ack']],
+    [client, 'invalidateTag', ['t'], [...attributes, 'ack']],
+    [client, 'set publish', ['k', '1']],
+    [client, 'setMany', [[['k', '1']]]],
+    [client, 'importEntry', ['k', entry]],
+    [client, 'increment decrement', ['n', 0]],
+    [client, 'update getOrSet withLock subscribe', ['k', () => '1']],
+    [client, 'getOrSetMany', [['k'], () => ['1']]],
+    [client, 'ping', []],
+    [client.hash('h'), 'get remove', ['f']],
+    [client.hash('h'), 'set', [{ f: '' }]],
+    [client.memberSet('m'), 'add has remove', ['m']],
+    [client.sortedSet('s'), 'range count', []],
+    [client.sortedSet('s'), 'increment', ['m', 1]],
+    [client.limiter('l', { limit: 1, periodMs: 1 }), 'consume reset', ['id']],
+  ]
+  const silent: string[] = []
+  for (const [handle, names, args, harmless = []] of methods) {
+    for (const method of names.split(' ')) {
+      const errorOf = async (options: object) => {
+        const result = Reflect.get(handle, method).call(handle, ...args, options)
+        return (result.next ? all(result) : result).then(
+          () => undefined,
+          (error: Error) => error,
+        )
+      }
+      const own = /valid options are ([\w, ]+)/.exec((await errorOf({ unknown: 1 })).message)?.[1]?.split(', ') ?? []
+      t.ok(own.includes('timeoutMs'), `${method} lists its options`)
+      for (const [name, value] of Object.entries(samples)) {
+        let isRead = false
+        const get = () => {
+          isRead = true
+          return value
+        }
+        const error = await errorOf(Object.defineProperty({}, name, { get, enumerable: true }))
+        const isReported = warnings().length > 0 || error?.code === 'RINGHOLD_BAD_OPTION'
+        // These commands need an entry anyway.
+        const isImplied = name === 'ifPresent' && /take|touch/i.test(method)
+        const isHarmless = harmless.includes(name) || name === 'onProgress'
+        if (own.includes(name) ? isReported || !(isRead || isImplied) : !isReported && !isHarmless)
+          silent.push(`${method} ${name}`)
+      }
+    }
+  }
+  t.strictSame(silent, [])
+})
+
+test('clear refuses a selection, and likely slips get one warning each', async (t) => {
+  const { client, warnings } = await setUp(t)
+  const shared = { ttlMs: 60_000, tags: ['t'], ifAbsent: true, ifVersion: undefined }
+  await client.set('a*b', 1, shared)
+  for (const selection of [{ tags: ['x'] }, { tags: [] }, /x/, () => false, [], new Set(['x']), 'x'])
+    await t.rejects(client.clear(selection as never), { code: 'RINGHOLD_BAD_OPTION' })
+  t.equal(await client.get('a*b', shared as never), 1)
+  await client.clear({ prefix: 'a*' })
+  await client.getOrSetMany(['none'], () => new Map())
+  t.strictSame(warnings(), [])
+  for (const _ of [1, 2]) {
+    await client.clear({ prefix: 'user:*' })
+    await client.set('a', 1, { ifVersion: undefined })
+    await client.getOrSetMany(['user:5'], () => new Map([[5, 'Ada']]))
+    await client.getOrSet('row', () => ({ id: 1n }))
+  }
+  t.strictSame(warnings(), [
+    'RINGHOLD_PREFIX_PATTERN',
+    'RINGHOLD_OPTION_IGNORED',
+    'RINGHOLD_KEYS_UNMATCHED',
+    'RINGHOLD_BAD_VALUE',
+  ])
+  client.on('error', () => {})
+  await client.getOrSet('large', () => 'x'.repeat(2_000_000))
+  t.strictSame(warnings(), [], 'a listener takes the place of the warning')
+})
+
+test('an outage prints no warning, and fails ping even with failOpen', async (t) => {
+  const { client, warnings } = await setUp(t, { nodes: `127.0.0.1:${(await freePorts(1))[0]}`, failOpen: true })
+  await client.getOrSet('a', () => 1)
+  await t.rejects(client.ping(), { code: 'RINGHOLD_NO_NODES' })
+  t.strictSame(warnings(), [])
+})
+
+test('stripped fields stay with their own object', async (t) => {
+  const { client, warnings } = await setUp(t)
+  type Ticket = { by: { id: number }; to: { id: number } }
+  const person = ({ id }: Ticket['by']) => Object.freeze({ id })
+  const tickets = client.cache(client.name, {
+    schema: schemaOf<Ticket>(({ by, to }) => ({ by: person(by), to: person(to) })),
+  })
+  const [by, to] = [
+    { id: 1, mail: 'one' },
+    { id: 2, mail: 'two' },
+  ]
+  const stored = async (compute: (ticket: Ticket) => Ticket | undefined) => {
+    await client.set('ticket', { by, to, note: 1 })
+    await (tickets satisfies Cache<Ticket>).update('ticket', (ticket) => compute(ticket as Ticket))
+    return client.get('ticket')
+  }
+  t.strictSame(await stored((ticket) => ticket), { by, to, note: 1 })
+  t.strictSame(await stored((ticket) => ({ ...ticket, by: ticket.to, to: { ...ticket.by } })), {
+    by: to,
+    to: by,
+    note: 1,
+  })
+  const compared = await stored((ticket) =>
+    isDeepStrictEqual(ticket.by, { id: 1 }) ? Object.assign(ticket, { by: ticket.to, to: ticket.by }) : undefined,
+  )
+  t.strictSame(compared, { by: to, to: by, note: 1 })
+  await t.rejects(
+    stored(() => JSON.parse('')),
+    SyntaxError,
+  )
+  t.strictSame(warnings(), [])
+  t.strictSame(await stored((ticket) => ({ ...ticket, to: { id: 3 } })), { by, to: { id: 3 }, note: 1 })
+  t.strictSame(await stored((ticket) => structuredClone(ticket)), { by: { id: 1 }, to: { id: 2 } })
+  t.strictSame(warnings(), ['RINGHOLD_FIELDS_DROPPED'])
+  // @ts-expect-error A type argument cannot override the schema.
+  await tickets.get<string>('ticket')
+})
+
+test("a field's schema reads no object as its text, unless it parses that", async (t) => {
+  const { client } = await setUp(t)
+  await client.hash('user', 'json').set({ list: ['a'], text: '["a"]' })
+  t.same(
+    await client
+      .hash(
+        'user',
+        schemaOf<string>((text) => text.trim()),
+      )
+      .getAll(),
+    { text: '["a"]' },
+  )
+  t.strictSame(
+    await client
+      .hash(
+        'user',
+        schemaOf<string>((text) => JSON.parse(text.trim())),
+      )
+      .get('list'),
+    ['a'],
+  )
+})
+
+test("a cache's loading defaults apply unless the call overrides them", async (t) => {
+  const { client } = await setUp(t)
+  const cache = client.cache(client.name, { ttlMs: 60_000, staleMs: 600_000, missingTtlMs: 60_000 })
+  await Promise.all([
+    cache.getOrSet('stale', () => 1),
+    cache.getOrSet('own', () => 1, { staleMs: 0 }),
+    cache.getOrSet('none', () => {}),
+  ])
+  const lastsLong = async (key: string) => Number((await cache.exportEntry(key))?.expiresAt) > Date.now() + 120_000
+  t.strictSame(
+    [await lastsLong('stale'), await lastsLong('own'), await cache.getOrSet('none', () => 1)],
+    [true, false, undefined],
+  )
+  t.throws(() => client.cache('bad', { jitter: 2 }), { code: 'RINGHOLD_BAD_OPTION' })
+})
+
+test('clients get different IDs although Math.random is mocked', async (t) => {
+  t.capture(Math, 'random', () => 0.5)
+  const [one, other] = [1, 2].map(() => new Engine(settingsOf({ nodes: 'http://127.0.0.1:1' })).clientId)
+  t.not(one, other)
+})
