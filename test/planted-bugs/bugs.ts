@@ -825,7 +825,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'an invalidation that failed open is not retried',
     caughtBy: { file: 'sim/sdk/outages.test', sign: /not ok .*a removed value was served/ },
     file: '#sdk/listing.js',
-    find: 'engine.lateDeletes.addTags(cache, subject.tags);',
+    find: 'engine.lateDeletes.addTags(cache, tags);',
     replace: ';',
   },
   {
@@ -856,8 +856,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: "a near cache serves a key while the client's own write of it is in flight",
     caughtBy: sdkPlan(healthyFleet, 'a read is wrong: a read of client-1'),
     file: '#sdk/call/call.js',
-    find: 'near.wrote(this.command);\n        const { signal }',
-    replace: ';const { signal }',
+    find: 'this.parts.near.wrote(this.command);',
+    replace: ';',
   },
   {
     name: 'a lock reports an unknown outcome for a job that did not run',

@@ -32,6 +32,7 @@ const jobInFlightBytesMax = burstBytesMin
 const silentTimeouts = 1.5
 
 export interface BacklogParts extends CallParts {
+  readonly backlog: Backlog
   readonly bursts: Bursts
   readonly wholeCalls: WholeCalls
   readonly settings: { readonly timeoutMs: number }

@@ -19,7 +19,6 @@ import { offAbort, onAbort } from '../time/aborts.ts'
 import type { Deadlines, Timed } from '../time/deadlines.ts'
 import { cancel } from '../transport/attempt.ts'
 import type { BusyWait } from '../tuning/busy-wait.ts'
-import type { Backlog } from './backlog.ts'
 import { isRateLimit } from './blame.ts'
 import type { Job } from './bursts.ts'
 import { Delivery, type DeliveryParts } from './delivery.ts'
@@ -36,7 +35,11 @@ export interface CallParts extends DeliveryParts {
   readonly busyWait: BusyWait
   readonly near: NearCaches
   readonly hedging: Hedging
-  readonly backlog: Backlog
+  readonly backlog: {
+    readonly isEmpty: boolean
+    ended(call: Call, isAnswered: boolean): void
+    timedOut(call: Call, cause: RingholdError): void
+  }
   readonly isDestroyed: boolean
 }
 

@@ -13,7 +13,7 @@ export interface Computed<T> {
   readonly lost: StrippedField | undefined
 }
 
-type Marks = Map<symbol | object, StrippedField[]>
+type Marks = Map<PropertyKey | object, StrippedField[]>
 
 /** Calls `compute` with the schema's `output`. `outputAgain` returns an equal one that shares no object with it. */
 export async function computeWithFields<T>(
@@ -62,7 +62,7 @@ function followed<T>(result: T | undefined, stripped: readonly StrippedField[], 
     const copy = shallowCopyOf(value)
     open.set(value, copy)
     // In a merge of several objects, the last one's fields win.
-    for (const mark of [value, ...Object.getOwnPropertySymbols(value).reverse()]) {
+    for (const mark of [value, ...Reflect.ownKeys(value).reverse()]) {
       for (const field of marks.get(mark) ?? []) {
         kept.add(field)
         fields.push({ ...field, path })
