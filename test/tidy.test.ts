@@ -205,7 +205,7 @@ test('the check of the floors detects imports that lead sideways or upwards', as
 
 /** The folders and files of the SDK, from the top. Each imports only from those that come after it. */
 const sdkLayers = [
-  ['adapters', 'index', 'client', 'environment', 'validated-cache', 'cache', 'client-state'],
+  ['adapters', 'index', 'client', 'environment', 'validated-cache', 'cache-type', 'cache', 'client-state'],
   ['locking', 'updating', 'loading', 'operations', 'pubsub', 'listing', 'own-copy', 'cache-context', 'validation'],
   ['engine', 'options', 'method-options', 'events', 'call', 'near-cache', 'results', 'commands', 'call-options'],
   ['fleet', 'transport'],

@@ -292,7 +292,9 @@ export class Cache<Value = unknown> {
   ): Promise<SetResult[]> {
     const settings = this.#settingsOf('setMany', options)
     const given = listOf(entries, 'entries (for an object, pass Object.entries(object))')
-    for (const entry of given) if (Array.isArray(entry) && entry[2] !== undefined) this.#check('setMany', entry[2])
+    for (const entry of given)
+      if (Array.isArray(entry) && entry[2] !== undefined)
+        checkOptions('setMany', entry[2], this.#engine.events, options)
     const commands = given.map((entry) => setCommandOf(this.#target, entry, options))
     const ownSettings = new Map<CountedSet, CallSettings>()
     for (const [at, [, , own]] of given.entries()) {

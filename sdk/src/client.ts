@@ -1,5 +1,6 @@
 /** The client of a fleet. */
-import { Cache } from './cache.ts'
+import { Cache as CacheClass } from './cache.ts'
+import type { Cache } from './cache-type.ts'
 import { pingFleet } from './call/plain-calls.ts'
 import {
   type CacheOptions,
@@ -36,7 +37,7 @@ const pingNames = new Set(['timeoutMs', 'signal'])
  * client is enough for a process. An idle client does not keep the process alive, but a call in flight or a
  * subscription does.
  */
-export class Ringhold extends Cache {
+export class Ringhold extends CacheClass {
   readonly #engine: Engine
   readonly #state: ClientState
 
@@ -96,7 +97,7 @@ export class Ringhold extends Cache {
   // The plain signature comes first for options of type `any`, and last for `ReturnType` and `Parameters`.
   cache<Value = unknown>(name: string, options?: CacheOptions): Cache<Value>
   cache(name: string, options?: CacheOptions): Cache | ValidatedCache<unknown> {
-    return new Cache(this.#state, name, options)
+    return new CacheClass(this.#state, name, options)
   }
 
   /**

@@ -1,4 +1,4 @@
-export type { Cache } from './cache.ts'
+export type { Cache } from './cache-type.ts'
 export type { LateDelete } from './call/late-deletes.ts'
 export type { LateInvalidation } from './call/late-invalidations.ts'
 export type { CacheOptions, CallOptions, EntryOptions, ManyOptions, NearCacheOptions } from './call-options.ts'

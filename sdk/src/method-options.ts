@@ -22,6 +22,7 @@ interface Rule {
 }
 
 const ruleOf = (own: string[], surprises: string[] = [], cure = ''): Rule => ({ own: new Set(own), surprises, cure })
+const keepsTags = 'The entry keeps its tags; use `set` or `update` to change them.'
 const onlyPrefix = 'It selects keys only by `prefix`.'
 
 const rules = {
@@ -39,8 +40,8 @@ const rules = {
   delete: ruleOf(write),
   deleteMany: ruleOf([...write, 'onProgress']),
   take: ruleOf(write),
-  touch: ruleOf([...write, 'ttlMs']),
-  getAndTouch: ruleOf([...write, 'ttlMs']),
+  touch: ruleOf([...write, 'ttlMs'], ['tags'], keepsTags),
+  getAndTouch: ruleOf([...write, 'ttlMs'], ['tags'], keepsTags),
   keys: ruleOf([...call, 'prefix', 'includeStale'], selections, onlyPrefix),
   entries: ruleOf([...call, 'prefix'], selections, onlyPrefix),
   count: ruleOf([...call, 'prefix'], selections, onlyPrefix),
@@ -51,14 +52,19 @@ const rules = {
 export type Method = keyof typeof rules
 
 /** Throws RINGHOLD_BAD_OPTION for an option that a method refuses, and warns once of each that it ignores. */
-export function checkOptions(method: Method, given: unknown, events: Pick<Events, 'warn'>): void {
+export function checkOptions(
+  method: Method,
+  given: unknown,
+  events: Pick<Events, 'warn'>,
+  inherited: object = noOptions,
+): void {
   if (given === noOptions) return
   const { own, surprises, cure } = rules[method]
   const warn = (name: string, text: string) => events.warn('RINGHOLD_OPTION_IGNORED', text, `${method} ${name}`)
   if (own.has('prefix') && !isOptionsObject(given)) {
     const text = `\`${method}\` takes an object like { prefix: 'user:' }, and no pattern, list or function`
-    if (method === 'clear' || typeof given === 'string') throw badOption(text)
-    if (given !== null) warn('', `${text}, so it selects all keys.`)
+    if (method === 'clear' || (typeof given === 'string' && given !== '')) throw badOption(text)
+    if (given) warn('', `${text}, so it selects all keys.`)
   } else if (typeof given !== 'object' || given === null) {
     const example = own.has('ttlMs') ? 'ttlMs: 60000' : 'timeoutMs: 500'
     throw badOption(`the options of \`${method}\` must be an object like { ${example} }, not ${String(given)}`)
@@ -66,7 +72,7 @@ export function checkOptions(method: Method, given: unknown, events: Pick<Events
   const options = given as Readonly<Record<string, unknown>>
   for (const name in options) {
     if (own.has(name)) {
-      if (name === 'ifVersion' && isUnconditional(options))
+      if (name === 'ifVersion' && isUnconditional(options) && isUnconditional({ ...inherited }))
         warn(
           name,
           `\`${method}\` got \`ifVersion: ${options.ifVersion}\`, which is no condition. After a miss, pass \`ifAbsent: true\`, or use \`update\`.`,
@@ -75,7 +81,8 @@ export function checkOptions(method: Method, given: unknown, events: Pick<Events
         warn(name, `\`${method}\` ignores \`minCopies\`, unless that is an integer and \`ack\` is 'all'.`)
     } else if (!sharedNames.has(name))
       throw badOption(`unknown option \`${name}\` for \`${method}\`; valid options are ${[...own].join(', ')}`)
-    else if (options[name] === undefined || options[name] === false) continue
+    else if ((options[name] === undefined || options[name] === false) && !(method === 'clear' && name === 'tags'))
+      continue
     else if (method === 'clear' && selections.includes(name))
       throw badOption(
         `\`clear\` cannot select entries by \`${name}\`, so nothing was deleted; use \`prefix\` or \`invalidateTag\``,

@@ -1,5 +1,5 @@
 /** The type of a cache with a schema. At run time it is an ordinary `Cache`. */
-import type { Cache } from './cache.ts'
+import type { Cache } from './cache-type.ts'
 import type { CacheOptions, CallOptions, EntryOptions, ManyOptions } from './call-options.ts'
 import type { SetEntry, SetOptions, TakeOptions, TouchOptions } from './commands.ts'
 import type { ListOptions } from './listing.ts'
@@ -34,7 +34,8 @@ export type CacheWithSchema<Value, Input = Value> = ([Value, Input] extends [Inp
   ValidatedCache<Value, Input>
 
 /** A signature that is assignable to any method, but that no call can use. */
-type Uncallable = (this: never) => never
+// biome-ignore lint/suspicious/noExplicitAny: any method must also be assignable to it
+type Uncallable = (this: never, ...args: any[]) => any
 
 /** Makes a cache with a schema assignable to `Cache`, without the type arguments that could override its schema. */
 export interface AssignableToCache<Value> extends Cache<Value> {

@@ -1,6 +1,6 @@
 /** An ordinary slip in a program is refused or gets a warning, and a correct program gets none. */
 import { isDeepStrictEqual } from 'node:util'
-import { type Cache, Ringhold, type RingholdOptions } from '@ringhold/sdk'
+import { type Cache, Ringhold, type RingholdOptions, type ValidatedCache } from '@ringhold/sdk'
 import { type Test, test } from 'tap'
 import { Engine } from '#sdk/engine.js'
 import { settingsOf } from '#sdk/options.js'
@@ -49,7 +49,8 @@ test('every option of every method takes effect, is refused, warns or is harmles
   const methods: [handle: object, names: string, args: unknown[], harmless?: string[]][] = [
     [client, 'get has lookup getEntry getBytes exportEntry', ['k'], ofWrites],
     [client, 'getMany', [['k']], ofWrites],
-    [client, 'delete take touch getAndTouch', ['k'], attributes],
+    [client, 'delete take', ['k'], attributes],
+    [client, 'touch getAndTouch', ['k'], ['contentType']],
     [client, 'deleteMany', [['k']], attributes],
     [client, 'keys entries count', [], ['ttlMs', 'ack', 'minCopies']],
     [client, 'clear', [], ['ttlMs', 'ack']],
@@ -103,7 +104,16 @@ test('clear refuses a selection, and likely slips get one warning each', async (
   const { client, warnings } = await setUp(t)
   const shared = { ttlMs: 60_000, tags: ['t'], ifAbsent: true, ifVersion: undefined }
   await client.set('a*b', 1, shared)
-  for (const selection of [{ tags: ['x'] }, { tags: [] }, /x/, () => false, [], new Set(['x']), 'x'])
+  for (const selection of [
+    { tags: ['x'] },
+    { tags: [] },
+    { tags: undefined },
+    /x/,
+    () => false,
+    [],
+    new Set(['x']),
+    'x',
+  ])
     await t.rejects(client.clear(selection as never), { code: 'RINGHOLD_BAD_OPTION' })
   t.equal(await client.get('a*b', shared as never), 1)
   await client.clear({ prefix: 'a*' })
@@ -167,6 +177,8 @@ test('stripped fields stay with their own object', async (t) => {
   t.strictSame(await stored((ticket) => ({ ...ticket, to: { id: 3 } })), { by, to: { id: 3 }, note: 1 })
   t.strictSame(await stored((ticket) => structuredClone(ticket)), { by: { id: 1 }, to: { id: 2 } })
   t.strictSame(warnings(), ['RINGHOLD_FIELDS_DROPPED'])
+  tickets as ValidatedCache<Ticket> satisfies typeof tickets
+  await (tickets satisfies Cache).update('ticket', (ticket) => ticket && { ...ticket, to: ticket.by })
   // @ts-expect-error A type argument cannot override the schema.
   await tickets.get<string>('ticket')
 })

@@ -4,7 +4,7 @@
  *      const l2 = ringholdDriver({ cache: client.cache('bento') })
  *      new BentoCache({ default: 'both', stores: { both: bentostore().useL2Layer(l2) } })
  */
-import type { Cache } from '../cache.ts'
+import type { Cache } from '../cache-type.ts'
 import { startingBuses } from './bentocache-bus.ts'
 import { oneCall, replaceCached } from './writes.ts'
 

@@ -7,7 +7,7 @@
  * `useKeyPrefix: false`, leave the namespace to the store, which prefixes their keys with `namespace::`.
  */
 import { EventEmitter } from 'node:events'
-import type { Cache } from '../cache.ts'
+import type { Cache } from '../cache-type.ts'
 import type { RingholdError } from '../protocol/index.ts'
 import { type CachedItem, oneCall, replaceCached } from './writes.ts'
 

@@ -3,7 +3,7 @@
  * replaces the counter with a number beyond every limit, so the client starts again from zero when the block expires.
  * A refused request is not counted, and only the one that starts a block writes anything.
  */
-import type { Cache } from '../cache.ts'
+import type { Cache } from '../cache-type.ts'
 import { type RingholdError, ttlMsMax } from '../protocol/index.ts'
 import { keyBusyMark, keyBusyRetryMs } from '../result-decoder.ts'
 import { throwAsServerError } from './server-errors.ts'

@@ -10,7 +10,7 @@
  * time.
  */
 import { createHash } from 'node:crypto'
-import type { Cache } from '../cache.ts'
+import type { Cache } from '../cache-type.ts'
 import { type AdapterStep, invalidateLater } from '../call/late-invalidations.ts'
 import { RingholdError } from '../protocol/errors.ts'
 import { isWellFormed } from '../protocol/key.ts'

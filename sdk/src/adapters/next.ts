@@ -12,7 +12,7 @@
  */
 import { buffer } from 'node:stream/consumers'
 import { deserialize, serialize } from 'node:v8'
-import type { Cache } from '../cache.ts'
+import type { Cache } from '../cache-type.ts'
 import { tagsMax } from '../protocol/limits.ts'
 import { Build, type BuildContext } from './next-build.ts'
 import { type Durations, foreverMs, isStorableTag, storableKeyOf, TagInvalidations, warn } from './next-tags.ts'

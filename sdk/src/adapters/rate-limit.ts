@@ -9,7 +9,7 @@
  * If the cache has `failOpen` set (see `client.cache(name, options)`), all requests are allowed while the fleet is
  * unreachable. A request that fails open only because its counter's key is busy is denied.
  */
-import type { Cache } from '../cache.ts'
+import type { Cache } from '../cache-type.ts'
 import { type RingholdError, ttlMsMax } from '../protocol/index.ts'
 import { keyBusyMark, keyBusyRetryMs } from '../result-decoder.ts'
 import { throwAsServerError } from './server-errors.ts'

@@ -9,7 +9,7 @@
  */
 import { EventEmitter } from 'node:events'
 import { LRUCache } from 'lru-cache'
-import type { Cache } from '../cache.ts'
+import type { Cache } from '../cache-type.ts'
 import { throwAsServerError } from './server-errors.ts'
 import { withTtl } from './writes.ts'
 

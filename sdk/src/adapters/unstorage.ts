@@ -6,7 +6,7 @@
  *      const cache = { driver: '@ringhold/sdk/unstorage', nodes: 'http://…' }
  *      export default defineNuxtConfig({ nitro: { storage: { cache } } })
  */
-import type { Cache } from '../cache.ts'
+import type { Cache } from '../cache-type.ts'
 import { Ringhold } from '../index.ts'
 import { clientOptionNames, type RingholdOptions } from '../options.ts'
 import { replaceCached } from './writes.ts'

@@ -2,7 +2,7 @@
  * Write helpers for the adapters of third-party libraries. Those libraries accept TTL values that the SDK rejects, and
  * they often ignore failed writes.
  */
-import type { Cache } from '../cache.ts'
+import type { Cache } from '../cache-type.ts'
 import { asOneCall } from '../call/whole-calls.ts'
 import type { RingholdError } from '../protocol/index.ts'
 

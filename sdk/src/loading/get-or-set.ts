@@ -15,7 +15,6 @@ import { Task } from '../call/deadlocks.ts'
 import { settingsAfterWait } from '../call/delayed-calls.ts'
 import { coveredMiss } from '../call/late-invalidations.ts'
 import {
-  type CacheSettings,
   type CallOptions,
   checkNames,
   givenSettings,
@@ -128,7 +127,7 @@ export async function getOrSet<T, Args extends unknown[]>(
   { options, args }: { readonly options: LoadOptions<T, Args>; readonly args: Args },
 ): Promise<T> {
   if (typeof load !== 'function') throw badOption('`getOrSet` requires a function that loads the value')
-  const settings = loadSettingsOf(options, context.settings, () => args)
+  const settings = loadSettingsOf(options, context, () => args)
   const { engine, near } = context
   const command = getWithTagsCommand(context.target, key)
   engine.begin()
@@ -166,7 +165,7 @@ export async function getOrSetMany<T>(
 ): Promise<T[]> {
   if (typeof loadMissing !== 'function')
     throw badOption('`getOrSetMany` requires a function that loads the missing values')
-  const settings = loadSettingsOf(options, context.settings, (key): [string] => [key])
+  const settings = loadSettingsOf(options, context, (key): [string] => [key])
   const allKeys = listOf(keys, 'keys')
   const { engine, target } = context
   const commands = [...new Set(allKeys)].map((key) => ({ key, command: getWithTagsCommand(target, key) }))
@@ -534,12 +533,14 @@ function outcomeOf(found: Found): ReadOutcome {
   return isWithin(found, Number.POSITIVE_INFINITY) ? 'stale' : 'miss'
 }
 
+const noTtlWarning =
+  "A cache's `staleMs` and `staleIfErrorMs` have no effect without `ttlMs`. Set that on the cache or on the call."
 const noTags: readonly string[] = []
 
 /** Validates the options. `argsOf` returns what the `ttlMs` and `tags` functions receive after a key's value. */
 function loadSettingsOf<T, Args extends unknown[]>(
   options: LoadOptions<T, Args>,
-  defaults: CacheSettings,
+  { settings: defaults, engine }: LoadingCache,
   argsOf: (key: string) => Args,
 ): LoadSettings {
   checkNames(options, loadNames, 'getOrSet')
@@ -549,6 +550,7 @@ function loadSettingsOf<T, Args extends unknown[]>(
     loadDefaultsOf(options, defaults.loading)
   if (ttlMs === undefined && (options.staleMs || options.staleIfErrorMs))
     throw badOption('`staleMs` and `staleIfErrorMs` require `ttlMs`, on the call or on the cache')
+  if (ttlMs === undefined && staleMs + staleIfErrorMs > 0) engine.events.warn('RINGHOLD_OPTION_IGNORED', noTtlWarning)
   if (tags !== noTags && typeof tags !== 'function') packTags(tags)
   return {
     call: givenSettings({ timeoutMs, signal, failOpen: true }, defaults),

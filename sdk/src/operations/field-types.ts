@@ -128,6 +128,8 @@ function badField(field: string, { fault, cause }: Mismatch): RingholdError {
 interface Mismatch {
   readonly fault: string
   readonly cause?: unknown
+  /** Whether the program may rely on the field, so that it gets a warning. */
+  readonly isLasting?: true
 }
 type Decoded = { readonly value: unknown } | Mismatch
 
@@ -136,6 +138,11 @@ const mismatches: Readonly<Record<keyof NamedTypes, Mismatch>> = {
   number: { fault: 'is not a finite number that JavaScript can hold' },
   bytes: { fault: 'is not bytes' },
   json: { fault: 'is not JSON' },
+}
+
+const jsonText: Mismatch = {
+  fault: "is a JSON object or array, whose text only the type 'string' returns",
+  isLasting: true,
 }
 
 /** Decodes a stored field, which is a string if it is UTF-8. */
@@ -173,8 +180,7 @@ function decodedText(schema: StandardSchema, text: string): Decoded {
   if (asJson !== undefined && ('value' in asJson || text.startsWith('"'))) return asJson
   const asText = guessed(schema, text)
   const isStructure = 'value' in json && typeof json.value === 'object' && json.value !== null
-  if (isStructure && 'value' in asText && (asText.value === text || asText.value === text.trim()))
-    return asJson as Decoded
+  if (isStructure && 'value' in asText && (asText.value === text || asText.value === text.trim())) return jsonText
   const other = 'fault' in asText && isInteger ? guessed(schema, BigInt(text)) : asText
   return 'value' in other ? other : (asJson ?? asText)
 }

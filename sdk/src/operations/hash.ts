@@ -119,7 +119,10 @@ export class Hash<Fields = Record<string, string>, Input = Fields, Counter = Num
     if ('value' in decoded) return decoded.value
     const detail = `the stored field ${quoted(String(field))} of the key ${quoted(key)} ${decoded.fault}`
     const advice = 'It counts as missing. That is expected after its type has changed.'
-    context.engine.events.report(new RingholdError('RINGHOLD_BAD_VALUE', { detail, advice, cause: decoded.cause }))
+    context.engine.events.report(
+      new RingholdError('RINGHOLD_BAD_VALUE', { detail, advice, cause: decoded.cause }),
+      decoded.isLasting,
+    )
     return undefined
   }
 }

@@ -24,7 +24,10 @@ export async function computeWithFields<T>(
 ): Promise<Computed<T>> {
   const marks: Marks = new Map()
   const argument = marked(output, fields, marks) as T
-  const result = await (async () => compute(argument))().catch(() => undefined)
+  const result = await (async () => compute(argument))().catch((error) => {
+    if (!mayBeCausedBySymbol(error)) throw error
+    return undefined
+  })
   const computed = followed(result, fields, marks)
   if (result !== undefined && result !== argument) return computed
   const plain = await outputAgain()
@@ -37,15 +40,27 @@ export async function computeWithFields<T>(
   return followed(await compute(plain), fields, owners)
 }
 
+/** Returns whether an error comes from an assertion or a validator, or mentions a symbol. */
+function mayBeCausedBySymbol(error: unknown): boolean {
+  const { name, message, issues, matcherResult } = Object(error)
+  return name === 'AssertionError' || (issues ?? matcherResult) !== undefined || /symbol/i.test(message)
+}
+
 /** Returns the value with copies of the objects that lead to the fields, because a schema may freeze or share them. */
 function marked(value: unknown, fields: readonly StrippedField[], marks: Marks, depth = 0): unknown {
-  const copy = shallowCopyOf(value as object)
+  const copy = Object.create(Object.getPrototypeOf(value))
+  // Getters and non-enumerable properties are kept.
+  for (const key of Reflect.ownKeys(value as object)) {
+    const property = Object.getOwnPropertyDescriptor(value, key) as PropertyDescriptor
+    Object.defineProperty(copy, key, { ...property, configurable: true })
+  }
   const byName = new Map<string | undefined, StrippedField[]>()
   for (const field of fields) if (!byName.get(field.path[depth])?.push(field)) byName.set(field.path[depth], [field])
   for (const [name, own] of byName) {
     const key = name ?? Symbol('stripped fields')
     if (typeof key === 'symbol') marks.set(key, own)
-    copy[key] = name === undefined || marked(copy[name], own, marks, depth + 1)
+    const member = name === undefined || marked(copy[name], own, marks, depth + 1)
+    Object.defineProperty(copy, key, { value: member, enumerable: true, writable: true, configurable: true })
   }
   return Object.isFrozen(value) ? Object.freeze(copy) : copy
 }
@@ -76,7 +91,7 @@ function followed<T>(result: T | undefined, stripped: readonly StrippedField[], 
   }
   const value = visit(result, []) as T | undefined
   const isReplaced = (field: StrippedField, successor = at(value, field.path)) =>
-    !kept.has(field) && isObject(successor) && !Object.hasOwn(successor, field.name)
+    !kept.has(field) && successor instanceof Object && !Object.hasOwn(successor, field.name)
   return { value, fields, lost: stripped.find((field) => isReplaced(field)) }
 }
 
