@@ -207,7 +207,18 @@ test('the check of the floors detects imports that lead sideways or upwards', as
 const sdkLayers = [
   ['adapters', 'index', 'client', 'environment', 'validated-cache', 'cache-type', 'cache', 'client-state'],
   ['locking', 'updating', 'loading', 'operations', 'pubsub', 'listing', 'own-copy', 'cache-context', 'validation'],
-  ['engine', 'options', 'method-options', 'events', 'call', 'near-cache', 'results', 'commands', 'call-options'],
+  [
+    'engine',
+    'options',
+    'method-options',
+    'likely-mistakes',
+    'events',
+    'call',
+    'near-cache',
+    'results',
+    'commands',
+    'call-options',
+  ],
   ['fleet', 'transport'],
   ['tracing', 'result-decoder', 'codecs', 'tuning', 'time', 'protocol', 'membership', 'ring'],
 ].flat()

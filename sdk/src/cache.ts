@@ -43,6 +43,7 @@ import {
   touchCommand,
 } from './commands.ts'
 import type { Engine } from './engine.ts'
+import { checkWrittenKey, warnOfMistake, warnOfPatternKey } from './likely-mistakes.ts'
 import {
   clear,
   countOf,
@@ -173,6 +174,13 @@ export class Cache<Value = unknown> {
     try {
       const settings = this.#settingsOf('set', options)
       const command = setCommand(this.#target, key, value, options)
+      // biome-ignore lint/complexity/noArguments: the flags of Redis clients must stay out of the signature
+      if (arguments.length > 3 && typeof arguments[3] === 'string')
+        warnOfMistake(
+          this.#engine.events,
+          'flag',
+          '`set` ignores a fourth argument. Use options such as `ifAbsent` and `ifPresent`.',
+        )
       if (this.#validator !== undefined) return this.#setIfValid(this.#validator, command, settings)
       return this.#write(command, settings, setDecoder)
     } catch (error) {
@@ -184,7 +192,8 @@ export class Cache<Value = unknown> {
   delete(key: string, options: DeleteOptions = noOptions): Promise<boolean> {
     try {
       const settings = this.#settingsOf('delete', options)
-      return this.#write(deleteCommand(this.#target, key, options), settings, deleteDecoder)
+      const command = deleteCommand(this.#target, key, options)
+      return this.#write(command, settings, command.key.endsWith(':*') ? this.#patternDecoder : deleteDecoder)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -512,6 +521,14 @@ export class Cache<Value = unknown> {
     return givenSettings(options, this.#settings)
   }
 
+  get #patternDecoder(): typeof deleteDecoder {
+    const read: typeof deleteDecoder.read = (outcome, command) => {
+      if (outcome.type === 'absent') warnOfPatternKey(this.#engine.events, command.key)
+      return deleteDecoder.read(outcome, command)
+    }
+    return { ...deleteDecoder, read }
+  }
+
   get #listingContext(): ListingContext {
     return { engine: this.#engine, cache: this.name, settings: this.#settings }
   }
@@ -525,12 +542,14 @@ export class Cache<Value = unknown> {
   /** Runs a write, and prevents a `getOrSet` load that is in flight for the key from overwriting it. */
   #write<C extends Command, R>(command: C, settings: CallSettings, decoder: ResultDecoder<C, R>): Promise<R> {
     this.#engine.admit()
+    if (command.type !== 'delete') checkWrittenKey(this.#engine.events, command.key)
     this.#context.loads.supersede(command)
     return this.#engine.step(command, settings, decoder)
   }
 
   #setIfValid(validator: Validator, command: CountedSet, settings: CallSettings): Promise<SetResult> {
     this.#engine.begin()
+    checkWrittenKey(this.#engine.events, command.key)
     const validation = validator.check([command], settings)
     this.#context.loads.supersede(command)
     return this.#engine.stepInOrder(command, settings, setDecoder, validation)

@@ -227,3 +227,28 @@ test('clients get different IDs although Math.random is mocked', async (t) => {
   const [one, other] = [1, 2].map(() => new Engine(settingsOf({ nodes: 'http://127.0.0.1:1' })).clientId)
   t.not(one, other)
 })
+
+test('valid input that is almost never intended gets a warning', async (t) => {
+  const { client, warnings } = await setUp(t)
+  await client.set('list', [])
+  await client.update('list', () => undefined)
+  await client.getOrSet('none', async () => {})
+  t.strictSame(warnings(), [])
+  for (const slip of [
+    () => Reflect.apply(client.set, client, ['a', 1, {}, 'XX']),
+    () => client.set(`user:${{}}`, 1),
+    () => client.delete('user:*'),
+    () =>
+      client.getOrSet('none', async () => {
+        await Promise.resolve(1)
+      }),
+    () =>
+      client.update('list', (list) => {
+        ;(list as number[]).push(1)
+      }),
+    () => client.update('list', (list) => (list as number[]).push(1)),
+  ]) {
+    await slip()
+    t.strictSame(warnings(), ['RINGHOLD_LIKELY_MISTAKE'], String(slip))
+  }
+})

@@ -25,6 +25,7 @@ import {
 import { copyOfEncoded, type Encoded, jsonType, lacksCodecFor } from '../codecs/codec.ts'
 import { getWithTagsCommand, listOf } from '../commands.ts'
 import type { Engine } from '../engine.ts'
+import { checkReturns, checkWrittenKey } from '../likely-mistakes.ts'
 import { frozen } from '../near-cache/near-cache.ts'
 import { badOption } from '../protocol/bad-option.ts'
 import {
@@ -149,6 +150,9 @@ export async function getOrSet<T, Args extends unknown[]>(
     const loadOne: LoadRequest['load'] = (_keys, abortable) => load(loadContextOf(abortable))
     const caller = new Caller({ context, settings, load: loadOne, isBatch: false }, requested.reader.enteredAt)
     const values = await caller.valuesOf([requested])
+    checkWrittenKey(engine.events, key)
+    if (values.get(key) === undefined && settings.missingTtlMs === undefined)
+      checkReturns(engine.events, 'getOrSet', load)
     return values.get(key) as T
   } finally {
     leave(context, requested)

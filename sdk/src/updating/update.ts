@@ -15,6 +15,7 @@ import { keyIdOf } from '../call/key-order.ts'
 import { type CallSettings, givenSettings } from '../call-options.ts'
 import { decode } from '../codecs/codec.ts'
 import { deleteCommand, getWithTagsCommand, type SetOptions, setCommand } from '../commands.ts'
+import { checkReturns, checkUpdated } from '../likely-mistakes.ts'
 import { badOption } from '../protocol/bad-option.ts'
 import {
   collectionTypeOf,
@@ -288,7 +289,8 @@ async function tryOnce<T>(
       ? { value: await computing(() => compute(entry?.value as T | undefined)), fields: stripped, lost: undefined }
       : await computing(() => computeWithFields<T>(compute, entry?.value as T, stripped, outputAgain)))
   const { value, fields, lost } = computed
-  if (value === undefined) return undefined
+  if (value === undefined) return void checkReturns(engine.events, 'update', compute)
+  checkUpdated(engine.events, entry?.value, validator ? undefined : value)
   const isLock = found?.contentType === lockType
   if (isLock && value !== found.value) throw lockedKeyError(key)
   round.computed = from && { ...computed, from }
