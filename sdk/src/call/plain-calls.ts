@@ -10,7 +10,7 @@ import { offAbort, onAbort, untilAborted } from '../time/aborts.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
 import type { Connection } from '../transport/connection.ts'
 import { replyErrorOf } from '../transport/credentials.ts'
-import type { Bursts } from './bursts.ts'
+import type { Bursts, Job } from './bursts.ts'
 import type { RecoveryParts } from './recovery.ts'
 
 const backoffMs = 50
@@ -32,10 +32,10 @@ export async function runPlain<T>(
   client: PlainCaller,
   settings: CallSettings,
   work: (ended: AbortSignal) => Promise<T>,
+  job = client.bursts.job,
 ): Promise<T> {
   const { timeoutMs, signal } = settings
   const ended = new AbortController()
-  const { job } = client.bursts
   const graceMs = () => client.deadlines.graceMs(job.restartMs(settings.hasDefaultTimeout), timeoutMs)
   const alarm = new Alarm(() => ended.abort(), graceMs)
   try {
@@ -87,11 +87,13 @@ export interface AnyNodeRequest {
   readonly path: string
   readonly headers: Record<string, string>
   readonly settings: CallSettings
+  /** The job of the call, if that has begun in an earlier event-loop iteration. */
+  readonly job?: Job
 }
 
 /** Returns the JSON body of the reply, or undefined if it has none. With `failOpen`, it rejects without a backoff. */
 export function sendToAnyNode(client: PlainCaller, request: AnyNodeRequest): Promise<unknown> {
-  return runPlain(client, request.settings, (signal) => tryNodes(client, request, signal))
+  return runPlain(client, request.settings, (signal) => tryNodes(client, request, signal), request.job)
 }
 
 /** Sends the request to one node after another, until a node answers it or the call is aborted. */

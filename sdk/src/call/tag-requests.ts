@@ -24,7 +24,7 @@ const busyRequests = 8
 const collectedShare = 1 / 40
 
 /** One call of `invalidateTag`. `lists` has its encoded tags, with one item for each request that it would need alone. */
-export interface TagCall extends Pick<AnyNodeRequest, 'cache' | 'headers' | 'settings'> {
+export interface TagCall extends Pick<AnyNodeRequest, 'cache' | 'headers' | 'settings' | 'job'> {
   readonly lists: readonly string[]
 }
 
@@ -43,8 +43,9 @@ export class TagRequests {
     this.#client = client
   }
 
-  send(call: TagCall): Promise<void> {
+  send(given: TagCall): Promise<void> {
     const { runtime, bursts } = this.#client
+    const call = { ...given, job: bursts.count(0) }
     const { cache, lists, settings } = call
     if (this.#inFlight === 0 || lists.length > 1 || settings.signal?.aborted) return this.#sendAlone(call)
     const id = [cache, settings.timeoutMs, settings.hasDefaultTimeout, settings.failOpen, isOptional(settings)].join()
@@ -53,7 +54,6 @@ export class TagRequests {
       this.#collected.set(id, calls)
       const flush = () => {
         this.#collected.delete(id)
-        for (const _ of calls) bursts.count(0)
         for (const group of groupsOf(calls)) this.#sendTogether(group)
       }
       if (this.#inFlight < busyRequests) runtime.setImmediate(flush)
