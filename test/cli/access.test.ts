@@ -41,7 +41,12 @@ test('a new access token authenticates with --token and with RINGHOLD_TOKEN', as
   t.match(await run(['members', '--token', 'wrong']), {
     stderr: /RINGHOLD_UNAUTHORIZED: .*does not accept this access token/,
   })
+  const doctor = () => run(['doctor', '--strict', '--token', token])
+  const before = await doctor()
+  t.notMatch(before.stdout, /denied/, 'missing and wrong access tokens are not counted')
   t.match(await run(['clear', '--token', token]), { code: 1, stderr: /RINGHOLD_FORBIDDEN/ })
+  await run(['clients', '--token', token])
+  t.match(await doctor(), { code: before.code, stdout: /^notice .* denied .*: clear \(1\), list the clients \(1\)$/m })
 })
 
 test('doctor shows a notice for a node with an empty access token file, although that node refuses it', async (t) => {

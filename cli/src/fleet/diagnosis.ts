@@ -75,6 +75,7 @@ export function diagnose(evidence: Evidence): Finding[] {
     ...memoryWaits(evidence),
     ...failedAssertions(evidence),
     ...refusals(evidence),
+    ...denials(evidence),
     ...scriptLimits(evidence),
     ...oversizedWrites(evidence),
     ...keyspaceNotifications(evidence),
@@ -282,6 +283,18 @@ function refusals({ stats }: Evidence): Finding[] {
     ? ' To allow scripts on keys with one hash tag, move the application to one of the Redis databases 16 to 31, for example with /16 at the end of its Redis URL.'
     : ''
   return [notice('commands-refused', namesOf(refusing), text, advice + remedy)]
+}
+
+/** Denials stay a notice with `--strict`, because an application's tests may provoke them on purpose. */
+function denials({ stats }: Evidence): Finding[] {
+  const denying = [...stats].filter(([, { deniedCommands = {} }]) => Object.keys(deniedCommands).length > 0)
+  if (denying.length === 0) return []
+  const counts = refusedCommandsOf(denying.map(([, { deniedCommands = {} }]) => ({ refusedCommands: deniedCommands })))
+  const list = counts.map(({ command, count }) => `${printable(command)} (${countText(count)})`).join(', ')
+  const text = `valid access tokens were denied commands since the nodes started: ${list}`
+  const advice =
+    'A library may hide these errors, and then fail to cache or invalidate. To find the access token, search the logs of the nodes for "RINGHOLD_FORBIDDEN". If it needs the permission, add that in the file RINGHOLD_TOKENS.'
+  return [notice('commands-denied', namesOf(denying), text, advice)]
 }
 
 /** The likely cause of a long wait in each memory account. */

@@ -30,6 +30,7 @@ export type FindingCode =
   | 'memory-waits'
   | 'failed-assertions'
   | 'commands-refused'
+  | 'commands-denied'
   | 'script-limit'
   | 'oversized-writes'
   | 'keyspace-notifications'

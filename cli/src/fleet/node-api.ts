@@ -49,6 +49,8 @@ export interface NodeStats extends NoticeCounts {
   readonly refusedCommands?: Readonly<Record<string, number>> | undefined
   /** Writes that were refused as too large. Absent up to version 0.3.0. */
   readonly oversizedWrites?: number
+  /** The commands that a valid access token was denied, by name. Nodes before version 0.7.0 do not count them. */
+  readonly deniedCommands?: Readonly<Record<string, number>>
   /** The latest keys of those writes. Absent up to version 0.4.0. */
   readonly oversizedKeys?: readonly OversizedKey[]
   /** Redis hashes and sets that are more than half full or rewritten very often. Absent up to version 0.3.0. */

@@ -261,12 +261,11 @@ export function clientListener(node: ClientPortParts, logger: FastifyBaseLogger)
   app.register(statsRoute, {
     stats: (cache, request, after) => {
       const isReadable = readableBy(authorizer.principalOf(request))
-      const hotKeys = node.samples.hotKeys.top(performance.now(), isReadable)
-      const largeCollections = largeCollectionsOf(node).filter((each) => isReadable(each.cache))
       return {
         ...statsOf(node, cache, after),
-        hotKeys,
-        largeCollections,
+        hotKeys: node.samples.hotKeys.top(performance.now(), isReadable),
+        largeCollections: largeCollectionsOf(node).filter((each) => isReadable(each.cache)),
+        deniedCommands: authorizer.audit.deniedCommands,
         oversizedKeys: node.oversizedWrites.list(isReadable),
       }
     },

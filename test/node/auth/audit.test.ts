@@ -46,3 +46,9 @@ test('kinds of audit lines beyond the limit are counted as one kind', async (t) 
   for (let at = 0; at < 2_000; at++) audit.done('clear', `cache-${at}`, 'shop')
   t.equal(lines, 1_001)
 })
+
+test('every denial of an access token is counted, but none of an anonymous client', async (t) => {
+  const audit = new Audit({ logger: { warn: () => undefined } as never })
+  for (const by of ['shop', 'shop', 'blog', 'anonymous']) audit.denied(by, 'clear')
+  t.strictSame(audit.deniedCommands, { clear: 3 })
+})

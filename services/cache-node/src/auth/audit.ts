@@ -22,6 +22,8 @@ interface AuditCounter {
 }
 
 export class Audit {
+  /** The number of requests that a valid access token had no permission for, by command. */
+  readonly deniedCommands: Record<string, number> = {}
   readonly #logger: AuditOptions['logger']
   readonly #now: () => number
   readonly #kinds = new Map<string, AuditCounter>()
@@ -35,6 +37,12 @@ export class Audit {
   refused(code: string, facts: Readonly<Record<string, unknown>>): void {
     const count = this.#count(code)
     if (count > 0) this.#logger.warn({ code, count, ...facts }, 'client request refused')
+  }
+
+  /** Records that the principal `by` lacks a permission. `command` is a fixed name, and never a client's text. */
+  denied(by: string, command: string): void {
+    if (by !== 'anonymous') this.deniedCommands[command] = (this.deniedCommands[command] ?? 0) + 1
+    this.refused('RINGHOLD_FORBIDDEN', { by, command })
   }
 
   /** Logs a cache clear or a tag invalidation. `by` identifies the client that requested it. */

@@ -198,7 +198,7 @@ export class Authorizer {
   /** Throws RINGHOLD_FORBIDDEN if the principal may not run the command. */
   checkPermission(principal: Principal, access: AccessRequest): void {
     if (allowed(principal, access)) return
-    this.audit.refused('RINGHOLD_FORBIDDEN', { by: principal.name, command: access.type })
+    this.audit.denied(principal.name, access.type)
     throw forbidden(principal, access, principal !== this.#list?.anonymous)
   }
 
@@ -208,8 +208,17 @@ export class Authorizer {
    */
   checkChannel(principal: Principal, action: ChannelAction, channel: string | undefined): void {
     if (mayUseChannel(principal, action, channel)) return
-    this.audit.refused('RINGHOLD_FORBIDDEN', { by: principal.name, command: action })
+    this.audit.denied(principal.name, action)
     throw forbiddenChannel(principal, action, channel, principal !== this.#list?.anonymous)
+  }
+
+  /** Throws RINGHOLD_FORBIDDEN unless a principal has the admin permission for the whole node. */
+  checkAdmin({ name, scope }: Principal, action: string): void {
+    if (scope === 'admin') return
+    this.audit.denied(name, action)
+    const detail = `"${name}" may not ${action}; use an access token with the admin permission, not only for single caches`
+    const challenge = name === 'anonymous' ? 'Bearer' : 'Bearer error="insufficient_scope", scope="admin"'
+    throw new AccessTokenError('RINGHOLD_FORBIDDEN', detail, challenge)
   }
 
   #checkNames({ headers: { host, origin } }: IncomingMessage): void {

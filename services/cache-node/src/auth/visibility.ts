@@ -1,7 +1,5 @@
 /** Decides how much a principal may see of other clients and their slow commands. */
-import { AccessTokenError } from '../net/problems.ts'
 import type { SlowEntry } from '../observability/slow-log.ts'
-import type { Audit } from './audit.ts'
 import { allowed, type Principal, unrestricted } from './principal.ts'
 
 /** Returns whether a principal may see other clients. The admin permission for single caches is not enough. */
@@ -26,14 +24,4 @@ export function visibleEntries(entries: readonly SlowEntry[], principal: Princip
 /** Returns the name of a principal's access token, or undefined if authentication is off. */
 export function accessTokenNameOf(principal: Principal): string | undefined {
   return principal === unrestricted ? undefined : principal.name
-}
-
-/** Throws RINGHOLD_FORBIDDEN unless a principal has the admin permission for the whole node. */
-export function checkAdmin(principal: Principal, action: string, audit: Audit): void {
-  if (seesClients(principal)) return
-  const { name } = principal
-  audit.refused('RINGHOLD_FORBIDDEN', { by: name, command: action })
-  const detail = `"${name}" may not ${action}; use an access token with the admin permission, not only for single caches`
-  const challenge = name === 'anonymous' ? 'Bearer' : 'Bearer error="insufficient_scope", scope="admin"'
-  throw new AccessTokenError('RINGHOLD_FORBIDDEN', detail, challenge)
 }

@@ -5,7 +5,7 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Authorizer } from '../auth/authorizer.ts'
 import { mayUseChannel, subscribeGrantsOf } from '../auth/channels.ts'
 import { type AccessRequest, allowed, type Principal, unrestricted } from '../auth/principal.ts'
-import { accessTokenNameOf, checkAdmin, visibleEntries } from '../auth/visibility.ts'
+import { accessTokenNameOf, visibleEntries } from '../auth/visibility.ts'
 import type { SlowEntry } from '../observability/slow-log.ts'
 import { CommandError } from '../operations/wire/errors.ts'
 import type { Grants } from '../pubsub/grants.ts'
@@ -115,7 +115,7 @@ export class Access {
   }
 
   checkAdmin(action: string): void {
-    checkAdmin(this.#principal as Principal, action, this.#authorizer.audit)
+    this.#authorizer.checkAdmin(this.#principal as Principal, action)
   }
 
   visible(entries: readonly SlowEntry[]): SlowEntry[] {

@@ -2,7 +2,6 @@ import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebo
 import type { Static } from 'typebox'
 import * as Type from 'typebox'
 import type { Authorizer } from '../../auth/authorizer.ts'
-import { checkAdmin } from '../../auth/visibility.ts'
 import { type ClientList, type ClientRecord, clientInterfaces } from '../../observability/client-list.ts'
 import { Count, limitDefault, listQuery } from '../schema.ts'
 
@@ -66,7 +65,7 @@ export const clientsRoute: FastifyPluginCallbackTypebox<ClientsRouteOptions> = (
   done,
 ) => {
   app.get('/v1/clients', { schema }, async ({ raw, query: { limit = limitDefault, sort = 'rate' } }, reply) => {
-    checkAdmin(authorizer.principalOf(raw), 'list the clients', authorizer.audit)
+    authorizer.checkAdmin(authorizer.principalOf(raw), 'list the clients')
     const now = clients.now()
     const ranked = Array.from(clients.values(), (record) => ({ record, measure: measures[sort](record, now) }))
     const connections = { sdk: 0, http: 0, redis: 0 }

@@ -2,7 +2,6 @@ import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebo
 import { RingholdError } from '@ringhold/sdk/protocol'
 import * as Type from 'typebox'
 import type { Authorizer } from '../../auth/authorizer.ts'
-import { checkAdmin } from '../../auth/visibility.ts'
 import type { WriteOffs } from '../../membership/write-offs.ts'
 import { NoQuery } from '../schema.ts'
 
@@ -28,7 +27,7 @@ export interface ForgetRouteOptions {
 export const forgetRoute: FastifyPluginCallbackTypebox<ForgetRouteOptions> = (app, options, done) => {
   const { authorizer } = options
   app.delete('/v1/members/:name', { schema }, async ({ raw, params }, reply) => {
-    checkAdmin(authorizer.principalOf(raw), 'forget a member', authorizer.audit)
+    authorizer.checkAdmin(authorizer.principalOf(raw), 'forget a member')
     const writeOffs = options.writeOffs()
     if (writeOffs === undefined) throw new RingholdError('RINGHOLD_NOT_READY', { retryAfterMs: 1_000 })
     writeOffs.forget(params.name)

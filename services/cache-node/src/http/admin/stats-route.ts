@@ -211,6 +211,9 @@ const NodeStats = Type.Object({
         'Redis commands and scripts that were refused as unsupported, by name. Absent if the Redis port is off.',
     }),
   ),
+  deniedCommands: Type.Optional(
+    Type.Record(Type.String(), Count, { description: 'Commands that a valid access token was denied, by name.' }),
+  ),
   oversizedWrites: Type.Optional(
     Type.Integer({ minimum: 0, description: 'Writes of clients that were refused as too large, on all interfaces.' }),
   ),
