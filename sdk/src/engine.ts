@@ -255,6 +255,7 @@ export class Engine implements CallParts {
    */
   run<C extends Command, R>(command: C, settings: CallSettings, decoder: ResultDecoder<C, R>): Promise<R> {
     this.admit()
+    if (this.settings.isUncounted && command.type === 'get') Object.assign(command, { isDuplicate: true })
     return this.step(command, settings, decoder)
   }
 

@@ -9,7 +9,7 @@ import { type Codec, checkCodec } from './codecs/codec.ts'
 import type { Routing } from './fleet/fleet.ts'
 import { withoutCredentials } from './protocol/addresses.ts'
 import { badOption } from './protocol/bad-option.ts'
-import { checkTtlMs, defaultLimits } from './protocol/index.ts'
+import { checkTtlMs, defaultLimits, uncountedOption } from './protocol/index.ts'
 import { type AddressMap, baseUrlOf } from './transport/address.ts'
 import type { TransportName } from './transport/connection.ts'
 import { bearerTokenOf, type Token } from './transport/credentials.ts'
@@ -131,6 +131,8 @@ export interface RingholdOptions {
 export interface Settings {
   readonly seeds: readonly string[]
   readonly cache: unknown
+  /** Present only with the internal `uncountedOption`. */
+  readonly isUncounted?: true
   readonly addressMap: AddressMap
   readonly routing: Routing | 'auto'
   readonly timeoutMs: number
@@ -229,6 +231,7 @@ export function settingsOf(options: RingholdOptions): Settings {
     tls,
     seeds: seedsOf(options.nodes, tls === undefined ? 'http' : 'https'),
     cache: options.cache ?? 'default',
+    ...(uncountedOption in options && { isUncounted: true }),
     addressMap,
     routing,
     timeoutMs: numberOf(options, 'timeoutMs'),

@@ -57,7 +57,7 @@ export async function readFleet<Entry extends Value>(options: ReadOptions<Entry>
   try {
     const read = (client: Ringhold) => Promise.race([new FleetReader(client, watch, options).readAll(), watch.run()])
     // Turn hedged reads off, because the replica that answers one may not have received an acknowledged write yet.
-    return await withClient(access, read, signal, { hedgeAfterMs: 0 })
+    return await withClient(access, read, signal, { hedgeAfterMs: 0, isUncounted: true })
   } finally {
     signal?.removeEventListener('abort', close)
     close()

@@ -6,7 +6,7 @@ import { type Command, Option } from 'commander'
 import { examples, integerInRange } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { keyTypeOf } from '../fleet/key-type.ts'
-import { withCache } from '../fleet/with-cache.ts'
+import { inspectCache, withCache } from '../fleet/with-cache.ts'
 import { KeyPattern, unmatchedPrefixWarning } from '../key-pattern.ts'
 import { jsonLine, type Report } from '../output/report.ts'
 import { printable, writeTo } from '../output/terminal.ts'
@@ -108,7 +108,7 @@ export async function listKeys(context: Context, search: Search): Promise<Report
   checkCacheName(cache)
   const { stdout } = context.terminal
   let isEmpty = true
-  await withCache(context, cache, async (target) => {
+  await inspectCache(context, cache, async (target) => {
     const print = (listed: ListedKey) => {
       isEmpty = false
       const type = listed.type === undefined ? '' : `${listed.type.padEnd(7)} `

@@ -24,7 +24,7 @@ import {
 import { errorCodeOf } from '../exit-code.ts'
 import { currentTls } from '../fleet/http-client.ts'
 import type { RequestOptions } from '../fleet/node-api.ts'
-import { withClient } from '../fleet/with-cache.ts'
+import { inspectCache } from '../fleet/with-cache.ts'
 import { noFreePort } from '../local-fleet/port-check.ts'
 import { answers, type Question } from './answers.ts'
 import { saveElement, saveSettings } from './collection-edits.ts'
@@ -246,7 +246,7 @@ export class ConsoleServer {
     const requestOptions = this.#requestOptions
     // The client starts from an address that has just led to this fleet, and takes the fleet's identity from there.
     const seeds = await clientSeedsOf(this.#feed.targets, requestOptions.token)
-    const answer = await withClient({ seeds, requestOptions, tls: currentTls() }, (client) => use(client.cache(cache)))
+    const answer = await inspectCache({ seeds, requestOptions, tls: currentTls() }, cache, use)
     return jsonReply(answer)
   }
 

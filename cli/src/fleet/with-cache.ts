@@ -1,14 +1,26 @@
 /** Provides an SDK client for the duration of a command. */
 import type { Cache, Ringhold } from '@ringhold/sdk'
-import { highestLimits } from '@ringhold/sdk/protocol'
+import { highestLimits, uncountedOption } from '@ringhold/sdk/protocol'
 import type { Context } from '../context.ts'
 
 /** The settings that a client needs to reach a fleet. */
 export type FleetAccess = Pick<Context, 'seeds' | 'requestOptions' | 'tls'>
 
+interface ClientOptions {
+  readonly hedgeAfterMs?: number
+  readonly followsRestarts?: boolean
+  /** Whether the client only inspects entries, so that the nodes count its reads as neither hits nor misses. */
+  readonly isUncounted?: boolean
+}
+
 /** Connects a client, passes the named cache to `use`, and closes the client afterwards. */
 export function withCache<T>(context: Context, name: string, use: (cache: Cache) => Promise<T>): Promise<T> {
   return withClient(context, (client) => use(client.cache(name)))
+}
+
+/** Works like `withCache`, but the reads leave the fleet's hit ratio as it is. */
+export function inspectCache<T>(access: FleetAccess, name: string, use: (cache: Cache) => Promise<T>): Promise<T> {
+  return withClient(access, (client) => use(client.cache(name)), undefined, { isUncounted: true })
 }
 
 /**
@@ -20,13 +32,14 @@ export async function withClient<T>(
   context: FleetAccess,
   use: (client: Ringhold) => Promise<T>,
   signal?: AbortSignal,
-  { followsRestarts = false, ...options }: { readonly hedgeAfterMs?: number; readonly followsRestarts?: boolean } = {},
+  { followsRestarts = false, isUncounted, ...options }: ClientOptions = {},
 ): Promise<T> {
   // Import the SDK client lazily: loading it takes longer than running the commands that do not need it.
   const { Ringhold } = await import('@ringhold/sdk')
   const { timeoutMs, token, addressMap } = context.requestOptions
   const client = await Ringhold.connect({
     ...options,
+    ...(isUncounted && { [uncountedOption]: true }),
     nodes: context.seeds,
     timeoutMs,
     connectTimeoutMs: timeoutMs,

@@ -140,8 +140,8 @@ export class Hedge implements Attempt {
 
   constructor(call: Call, endpoint: Endpoint, options: HedgeOptions) {
     // Copy the get without its subscription to near cache invalidations, because only the coordinator sends those.
-    const { cache, key, isWhole, typed } = call.command as GetCommand
-    this.command = { type: 'get', cache, key, isWhole, typed, isDuplicate: options.route === undefined }
+    const { cache, key, isWhole, typed, isDuplicate } = call.command as GetCommand
+    this.command = { type: 'get', cache, key, isWhole, typed, isDuplicate: isDuplicate || options.route === undefined }
     this.endpoint = endpoint
     this.#call = call
     this.#route = options.route

@@ -65,13 +65,19 @@ export interface TypedRequest {
   readonly request: Uint8Array
 }
 
+/**
+ * The key of a client option that keeps the client's single-key reads out of the nodes' hits and misses. The CLI sets
+ * it to inspect a fleet. It is not a public option.
+ */
+export const uncountedOption: unique symbol = Symbol.for('ringhold.uncounted')
+
 export interface GetCommand<Key = string> {
   readonly type: 'get'
   readonly cache: string
   readonly key: Key
   /** Whether to also return the entry's tags, and to return a stale value instead of a miss. */
   readonly isWhole?: boolean | undefined
-  /** Whether this is the second request for a hedged read, which the diagnosis of misses must not count again. */
+  /** Whether the read counts as neither a hit nor a miss: the second request of a hedged read, or an inspection. */
   readonly isDuplicate?: boolean | undefined
   /** Set by a client with a near cache, to subscribe to changes of the key. */
   readonly watch?: Watching | undefined

@@ -137,7 +137,10 @@ export const frameFlags = {
   ackNone: 32,
   /** On a get: a hedged read, which a replica answers from its own copy or declines with a `held` frame. */
   hedge: 32,
-  /** On a hedged get: the read was also sent to the coordinator, which counts it. Older nodes ignore this flag. */
+  /**
+   * On a get or a query: do not count a hit or a miss, because the read was also sent to the coordinator, or only
+   * inspects the entry. /v1/stats still includes it if it is hedged, or if the node is older than version 0.7.0.
+   */
   duplicate: 4,
   /** A write includes its idempotency key and its deadline. */
   identity: 64,

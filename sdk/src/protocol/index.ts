@@ -83,6 +83,7 @@ export {
   type TypedRequest,
   turnVersion,
   typedOf,
+  uncountedOption,
   type Version,
   type Watching,
   type Written,

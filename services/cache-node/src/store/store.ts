@@ -206,7 +206,7 @@ export class ReadTarget {
    */
   isWhole?: boolean = false
   /** Whether the lookup counts neither as an access for eviction nor in the store's statistics. It needs `isWhole`. */
-  isPeek?: boolean
+  isPeek?: boolean = false
   tags?: Uint8Array | undefined
   /**
    * Called after the entry's metadata is filled in and before its value is copied. The callback may still set `target`

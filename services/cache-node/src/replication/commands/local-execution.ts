@@ -121,7 +121,7 @@ export class LocalExecution {
 
   /** Reads a key from the local store, whether or not this node coordinates its token. */
   readCopy(command: NodeCommand): CommandResult {
-    return this.#read(command) as CommandResult
+    return this.#read(command, undefined, false) as CommandResult
   }
 
   #lease(command: NodeCommand, done: CommandCallback): CommandResult | undefined {
@@ -158,25 +158,26 @@ export class LocalExecution {
     done.fail(new RingholdError('RINGHOLD_NOT_READY', { detail, node: self }))
   }
 
-  #read(command: NodeCommand, sink: HitSink = this.#copyingSink): CommandResult | typeof HIT_IN_SINK {
+  /** Executes a read. One that has the `duplicate` flag but is not hedged is an inspection, which counts nowhere. */
+  #read(command: NodeCommand, sink: HitSink = this.#copyingSink, isInspection = command.isDuplicate) {
     const { store, now, self } = this.#context
     const { operations, counters } = this.#options
-    if (command.operation !== undefined) return { outcome: operations.read(command), by: self }
+    if (command.operation !== undefined) return { outcome: operations.read(command, isInspection), by: self }
     sink.now = now
     sink.isWhole = command.isWhole
+    sink.isPeek = isInspection && command.isWhole
     const found = store.readInto(command.token, command, now, sink)
-    const ofCache = counters.cacheReads.of(command.cache)
-    if (found !== 'hit') {
+    const ofCache = isInspection ? undefined : counters.cacheReads.of(command.cache)
+    if (ofCache !== undefined && found !== 'hit') {
       counters.misses++
       ofCache.misses++
       if (!command.isDuplicate) ofCache.addMisses(found, 1)
-      return { outcome: misses[found], by: self }
-    }
-    if (!sink.isDeferred) {
+    } else if (ofCache !== undefined && !sink.isDeferred) {
       counters.hits++
       ofCache.hits++
       if (!command.isDuplicate) ofCache.total.hits++
     }
+    if (found !== 'hit') return { outcome: misses[found], by: self }
     return sink === this.#copyingSink ? { outcome: this.#copyingSink.take(), by: self } : HIT_IN_SINK
   }
 }

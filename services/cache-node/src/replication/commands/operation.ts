@@ -138,7 +138,7 @@ export class Operations {
   }
 
   /** Runs an operation that only reads. Its outcome has the version that it has read, or 0 for a missing key. */
-  read(command: NodeCommand): Outcome {
+  read(command: NodeCommand, isInspection: boolean): Outcome {
     const entry = this.#stored(command, this.#peekedHead)
     let result: OperationResult
     try {
@@ -146,6 +146,7 @@ export class Operations {
     } finally {
       this.release()
     }
+    if (isInspection) return outcomeOf(result.reply, entry?.version ?? 0)
     // Only the result shows whether the commands have used the entry, so a second lookup counts the access.
     if (!result.isPeek) this.#context.store.readInto(command.token, command, this.#context.now, this.#head)
     this.#count(command, result)
