@@ -7,6 +7,7 @@
  *      node-2  dead          -
  */
 import { stripVTControlCharacters } from 'node:util'
+import { eastAsianWidth } from 'get-east-asian-width'
 import { escapedText, unicodeEscapeOf } from './escaping.ts'
 
 export interface Column {
@@ -16,6 +17,10 @@ export interface Column {
 }
 
 const gap = '  '
+/** An emoji with a variation selector or a skin tone, which takes two cells together. */
+const emoji = /\p{Emoji}\ufe0f|\p{Emoji_Modifier_Base}\p{Emoji_Modifier}/gu
+/** Combining marks, formatting characters, and the vowels and final consonants of decomposed Hangul. */
+const zeroWidth = /[\p{Mn}\p{Me}\p{Cf}\u1160-\u11ff]/gu
 
 /** Renders a table with a header row. Missing cells are left empty, and colour codes do not count towards the width. */
 export function tableOf(columns: readonly Column[], rows: readonly (readonly string[])[]): string {
@@ -37,6 +42,10 @@ function layOut(line: readonly string[], columns: readonly Column[], widths: rea
   return cells.join(gap).trimEnd()
 }
 
+/** Returns the number of terminal cells that a table cell takes. */
 function widthOf(cell: string): number {
-  return [...stripVTControlCharacters(escapedText(cell))].length
+  const text = stripVTControlCharacters(escapedText(cell))
+  if (/^[ -~]*$/.test(text)) return text.length
+  const visible = text.replace(emoji, '  ').replace(zeroWidth, '')
+  return [...visible].reduce((width, character) => width + eastAsianWidth(character.codePointAt(0) as number), 0)
 }

@@ -47,3 +47,10 @@ test('a table can have more rows than a function call can take arguments', async
   const rows = Array.from({ length: 150_000 }, () => ['k'])
   t.equal(tableOf([{ title: 'key' }], rows).split('\n').length, rows.length + 1)
 })
+
+test('wide characters take two terminal cells, and combining marks take none', async (t) => {
+  for (const cell of ['東', 'Ａ', 'ｱｲ', '한', '한'.normalize('NFD'), 'e\u0301é', '😀', '👍🏽', '❤\ufe0f', '🇯🇵']) {
+    const table = tableOf([{ title: 'KEY' }, { title: 'N', align: 'right' }], [[cell, cell]])
+    t.equal(table, `KEY   N\n${cell}   ${cell}`)
+  }
+})
