@@ -48,6 +48,8 @@ import { OutputEnded } from './output/terminal.ts'
 import { warnOfRepeatedOptions } from './repeated-options.ts'
 
 const timeoutMsMax = 3_600_000
+const hostWarning =
+  'warning: -h shows the help, so no command was run; to name a node, use --seeds HOST:PORT with its HTTP port\n'
 
 const localCommands = [addUp, addAdd, addKill, addStart, addStop, addRestart]
 const fleetCommands = [
@@ -77,7 +79,12 @@ export async function run(words: readonly string[], streams: Terminal, env: Node
   const terminal = { stdout: escaping(streams.stdout), stderr: escaping(streams.stderr) }
   const shell = new Shell(terminal, env)
   try {
-    await programFor(shell, terminal).parseAsync(words, { from: 'user' })
+    const program = programFor(shell, terminal)
+    await program.parseAsync(words, { from: 'user' }).catch((error: unknown) => {
+      const isHelp = error instanceof CommanderError && error.code === 'commander.helpDisplayed'
+      if (isHelp && namesHost(words, program)) terminal.stderr.write(hostWarning)
+      throw error
+    })
     return shell.exitCode
   } catch (error) {
     if (error instanceof CommanderError) return usageCodeOf(error, terminal)
@@ -86,6 +93,12 @@ export async function run(words: readonly string[], streams: Terminal, env: Node
     terminal.stderr.write(errorLine(error))
     return exitCodeOf(error)
   }
+}
+
+/** Returns whether `-h` seems to be followed by a host, as it is with redis-cli. */
+function namesHost(words: readonly string[], { commands }: Command): boolean {
+  const next = words.find((_, at) => words[at - 1] === '-h')
+  return next !== undefined && !next.startsWith('-') && !commands.some((command) => command.name() === next)
 }
 
 function programFor(shell: Shell, terminal: Terminal): Command {

@@ -126,3 +126,12 @@ test('only an admin learns that the secret is easy to guess, and only under an a
   t.strictSame(await namedTo({}), ['RINGHOLD_ZONE'])
   t.strictSame(await namedTo({ authorization, host: 'other.example' }), [])
 })
+
+test('clear says that a cache had no keys, and keeps its exit code and its JSON', async (t) => {
+  const node = await addNode(t, [], 'n1')
+  const env = { RINGHOLD_NODES: node.clientUrl, RINGHOLD_STATE_DIR: stateFolder(t) }
+  await called(['set', 'k', 'v', '--cache', 'db1'], env)
+  t.match(await called(['clear', '--cache', '1'], env), { code: 0, stderr: /^deleted no keys .* never existed/ })
+  t.equal((await called(['clear', '--cache', '1', '--json'], env)).stdout, '{"cache":"1","cleared":true}\n')
+  t.match(await called(['clear', '--cache', 'db1'], env), { code: 0, stderr: /^deleted all keys/ })
+})

@@ -103,3 +103,9 @@ test("up fails with the node's own error message if a node cannot start", async 
     /\nringhold: RINGHOLD_NODE_FAILED: node-\d .*\.log ends with.*RINGHOLD_BAD_CONFIG: RINGHOLD_MEMORY=lots/,
   )
 })
+
+test("redis-cli's -h HOST shows the help, with a warning that names --seeds", async (t) => {
+  for (const line of ['-h 127.0.0.1 -p 7001 ping', 'ping -h localhost'])
+    t.match(await called(line.split(' '), {}), { code: 0, stdout: /^Examples:/, stderr: /^warning: -h .*--seeds/ })
+  for (const line of ['-h', '-h ping', 'ping -h --json']) t.equal((await called(line.split(' '), {})).stderr, '', line)
+})

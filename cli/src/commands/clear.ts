@@ -1,4 +1,5 @@
 /** `ringhold clear` deletes all keys in a cache, or all keys with a prefix. */
+import type { KeysOptions } from '@ringhold/sdk'
 import { checkCacheName } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
@@ -8,6 +9,9 @@ import { withCache } from '../fleet/with-cache.ts'
 import { unmatchedPrefixWarning } from '../key-pattern.ts'
 import type { Report } from '../output/report.ts'
 import type { Selection } from './keys.ts'
+
+/** The timeout of the check for an empty cache, which delays the clear. */
+const emptyCheckMs = 5_000
 
 export function addClear(program: Command, shell: Shell): void {
   program
@@ -25,27 +29,36 @@ export async function clearCache(context: Context, { cache, ...selection }: Sele
   const { prefix } = selection
   const timeoutMs = context.explicitTimeoutMs
   const warning = unmatchedPrefixWarning(prefix)
-  const { isUnmatched, keptGroups } = await withCache(context, cache, async (target) => {
+  const { wasEmpty, isUnmatched, keptGroups } = await withCache(context, cache, async (target) => {
     // A listing only words the note, so its failure must not make the clear look failed.
-    const hasKeys = (start: string | undefined) =>
+    const hasKeys = (start: string | undefined, options?: KeysOptions) =>
       target
-        .keys({ prefix: start, timeoutMs })
+        .keys({ prefix: start, timeoutMs, ...options })
         .next()
         .then(
           ({ done }) => !done,
           () => undefined,
         )
+    const wasEmpty =
+      (await hasKeys(undefined, {
+        includeStale: true,
+        timeoutMs: Math.min(timeoutMs ?? emptyCheckMs, emptyCheckMs),
+      })) === false
     const isUnmatched = warning !== undefined && (await hasKeys(prefix)) === false
     await target.clear({ ...selection, timeoutMs })
-    return { isUnmatched, keptGroups: prefix !== undefined && (await hasKeys(groupPrefix)) }
+    return { wasEmpty, isUnmatched, keptGroups: prefix !== undefined && (await hasKeys(groupPrefix)) }
   })
   if (isUnmatched) context.warn(warning)
   const what = prefix === undefined ? 'all keys' : `all keys with the prefix ${JSON.stringify(prefix)}`
   const exception = keptGroups
     ? ', except Redis keys that are grouped by hash tag; delete those with SCAN and DEL on the Redis port'
     : ''
+  const hint = wasEmpty ? ', which was empty or never existed; `ringhold caches` lists the caches' : ''
   return {
     document: { cache, prefix, cleared: true, ...(keptGroups && { keptGroups }) },
-    note: isUnmatched ? `deleted no keys in cache "${cache}"` : `deleted ${what} in cache "${cache}"${exception}`,
+    note:
+      wasEmpty || isUnmatched
+        ? `deleted no keys in cache "${cache}"${hint}`
+        : `deleted ${what} in cache "${cache}"${exception}`,
   }
 }

@@ -2,9 +2,11 @@
 import { checkCacheName, checkKey, collectionJsonOf, collectionTypeOf, RingholdError } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
+import { factsOf } from '../console/entry-facts.ts'
 import type { Context, Shell } from '../context.ts'
 import { documentOf } from '../fleet/entry-document.ts'
 import { withCache } from '../fleet/with-cache.ts'
+import { isTerminal } from '../output/escaping.ts'
 import type { Report } from '../output/report.ts'
 import { notFoundReport } from '../output/report.ts'
 
@@ -13,7 +15,7 @@ export function addGet(program: Command, shell: Shell): void {
     .command('get')
     .summary("print a key's value")
     .description(
-      "Writes a key's value to stdout unchanged, without a trailing newline. A Redis hash, set or sorted set is written as JSON. On a terminal, control characters are escaped. Exits with code 3 if the key does not exist.",
+      "Writes a key's value to stdout unchanged, without a trailing newline. A Redis hash, set or sorted set is written as JSON. On a terminal, control characters are escaped, and a rate limiter is described in words. Exits with code 3 if the key does not exist.",
     )
     .argument('<key>')
     .option('--cache <name>', 'cache name', 'default')
@@ -36,6 +38,9 @@ export async function getValue(context: Context, key: string, { cache, node }: G
   const entry = await withCache(context, cache, (target) => target.getBytes(key, { node }))
   if (entry) {
     const document = { cache, key, found: true, ...documentOf(entry), node, role: entry.role }
+    const facts = factsOf(entry.value, entry.contentType, entry.ttlMs)
+    if (facts?.type === 'limiter' && isTerminal(context.terminal.stdout))
+      return { document, text: ['Rate limiter', ...facts.rows.map((row) => row.join(': '))].join('\n') }
     const type = collectionTypeOf(entry.contentType)
     if (type === undefined) return { document, text: entry.value }
     const json = collectionJsonOf(type, entry.value)

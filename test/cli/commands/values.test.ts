@@ -147,3 +147,17 @@ test('values pass through a fleet unchanged', async (t) => {
     t.strictSame(printed.match(/(?!\n)[\p{Cc}\u202e\u2066]/gu), null)
   })
 })
+
+test('get describes a rate limiter on a terminal, and writes its bytes to a pipe', async (t) => {
+  const url = (await startFleet(t, 1))[0]?.clientUrl as string
+  await using cache = await Ringhold.connect({ nodes: [url], timeoutMs: 20_000 })
+  await cache.limiter('login', { limit: 5, periodMs: 3_600_000 }).consume('ada')
+  const key = (await cache.keys().next()).value as string
+  const printed = async (isTTY: boolean) => {
+    const stdout = Object.assign(new PassThrough(), { isTTY })
+    await run(['get', key], { stdout, stderr: new PassThrough() }, { RINGHOLD_NODES: url })
+    return buffer(stdout.end())
+  }
+  t.match(String(await printed(true)), /^Rate limiter\nTokens used: 1\n/)
+  t.strictSame(await printed(false), Buffer.from((await cache.getBytes(key))?.value ?? []))
+})
