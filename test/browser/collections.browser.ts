@@ -94,6 +94,38 @@ test('the console shows collections, limiters and locks', async (t) => {
     t.strictSame([Math.round(ttlMs / hourMs), tags], [5, ['season', 'checked']])
   })
 
+  await t.test('a key has an address, its tags are legible, viewing is no hit, and Enter saves one line', async (t) => {
+    const key = 'a&b #?+%/東'
+    const hash = cache.cache('shop').hash(key, 'string')
+    await hash.set({ name: 'Ada' }, { tags: ['product:7', 'category:12'] })
+    const use = async (page: Page) => {
+      await page.goto(url)
+      await openView(page, 'keys')
+      await page.evaluate(`location.hash = 'keys?cache=shop'`)
+      await press(page, key, /^Version/)
+      t.equal(new URL(page.url()).hash, `#keys?${new URLSearchParams({ cache: 'shop', key })}`)
+      await page.reload()
+      await button(page, 'name').click()
+      t.ok(await page.locator('td.tags').evaluate((cell) => cell.scrollWidth <= cell.clientWidth), 'no tag is cut off')
+      await inspect(t, page, 'linked-key')
+      const value = page.getByRole('textbox', { name: 'Value', exact: true })
+      await value.fill('Grace')
+      await value.press('Shift+Enter')
+      await value.press('Enter')
+      t.equal(await value.inputValue(), 'Grace\n\n')
+      await value.fill('Grace')
+      await value.press('Enter')
+      await page.getByText('Saved “name”.').waitFor()
+      await button(page, 'Close').click()
+      t.equal(new URL(page.url()).hash, '#keys?cache=shop')
+    }
+    await withPage(t, browser, { use })
+    const { code, stdout } = await fleet.call(['misses', '--cache', 'shop', '--json'])
+    t.equal(code, 0)
+    t.notMatch(stdout, /"hits":[1-9]/)
+    t.equal(await hash.get('name'), 'Grace')
+  })
+
   await t.test('typed fields and binary members are edited on a narrow screen', async (t) => {
     const hash = cache.hash('user', { [markup]: 'string', visits: 'number', icon: 'bytes', roles: 'json' })
     await hash.set({ [markup]: markup, visits: 1, icon: Uint8Array.of(0xff) })

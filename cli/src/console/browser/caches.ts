@@ -14,7 +14,7 @@ export function caches(live: Live): Component<FleetSnapshot> {
     class: 'stacked',
     keyOf: ({ name }) => name,
     columns: [
-      { title: 'Cache', value: ({ name }) => name, create: ({ name }) => keysLink(live, { cache: name }) },
+      { title: 'Cache', value: ({ name }) => name, create: ({ name }) => keysLink({ cache: name }) },
       {
         ...numberColumn('Keys', ({ keys }) => keys),
         update: (cell, { keys, misses }) => {

@@ -90,19 +90,23 @@ export function elementForm(live: Live, { collection, row, onChange, onCancel }:
     )
   if (shown?.codec) status.show(`The value is encoded as ${shown.codec}, and keeps that codec.`)
 
+  const save = el('button', { class: 'main', ...whereAllowed }, `Save ${noun}`)
+  // A text area with one line looks like an input field, so Enter saves there too. Shift+Enter adds a line.
+  const keydown = (event: Event) => {
+    const { key, shiftKey, isComposing, target } = event as KeyboardEvent
+    if (key !== 'Enter' || shiftKey || isComposing) return
+    if (!(target instanceof HTMLTextAreaElement) || target.value.includes('\n')) return
+    event.preventDefault()
+    save.click()
+  }
+
   return el(
     'form',
-    { class: 'element', 'aria-label': row ? `Edit ${noun}` : `New ${noun}`, submit },
+    { class: 'element', 'aria-label': row ? `Edit ${noun}` : `New ${noun}`, submit, keydown },
     name.element,
     value?.element ?? '',
     status.element,
-    el(
-      'div',
-      { class: 'row' },
-      el('button', { class: 'main', ...whereAllowed }, `Save ${noun}`),
-      remove ?? '',
-      el('button', { type: 'button', click: onCancel }, 'Cancel'),
-    ),
+    el('div', { class: 'row' }, save, remove ?? '', el('button', { type: 'button', click: onCancel }, 'Cancel')),
   )
 }
 

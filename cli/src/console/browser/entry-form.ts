@@ -7,7 +7,7 @@ import { type FormattedJson, formatJson } from '../json-layout.ts'
 import { CollectionView } from './collection-view.ts'
 import { el, field } from './elements.ts'
 import { visibleText } from './key-links.ts'
-import type { Live } from './live.ts'
+import type { Live, Wanted } from './live.ts'
 import { StatusLine } from './status-line.ts'
 
 /** Formats a duration roughly, such as an entry's remaining TTL. */
@@ -52,6 +52,7 @@ export class EntryForm {
   readonly element: HTMLElement
   readonly #live: Live
   readonly #onChange: () => void
+  readonly #onToggle: () => void
   readonly #key = el('input', {
     id: 'entry-key',
     form: 'entry-form',
@@ -78,10 +79,11 @@ export class EntryForm {
   #loaded = new Map<Field, string>()
   #target: Target = { cache: '' }
 
-  /** `onChange` is called after the form has stored or deleted an entry. */
-  constructor(live: Live, onChange: () => void) {
+  /** `onChange` is called after the form has stored or deleted an entry, and `onToggle` when it opens or closes. */
+  constructor(live: Live, onChange: () => void, onToggle: () => void) {
     this.#live = live
     this.#onChange = onChange
+    this.#onToggle = onToggle
     if (!live.canChange) for (const button of [this.#save, this.#delete]) button.disabled = true
     const form = el(
       'form',
@@ -107,10 +109,16 @@ export class EntryForm {
     this.element = el('div', { class: 'entry', hidden: '' }, field('Key', this.#key), this.#contents, form)
   }
 
+  /** The cache and the key that the form shows, or undefined if it is closed. */
+  get opened(): Wanted | undefined {
+    return this.element.hidden ? undefined : this.#target
+  }
+
   /** Opens the form with a key's current value, or with empty fields for a new entry if `key` is undefined. */
   async open(cache: string, key: string | undefined): Promise<void> {
     this.element.hidden = false
     this.#target = { cache, key }
+    this.#onToggle()
     this.#show(undefined)
     this.#status.abort()
     this.#status.show('')
@@ -120,6 +128,7 @@ export class EntryForm {
 
   close(): void {
     this.element.hidden = true
+    this.#onToggle()
   }
 
   #refresh(): Promise<void> {
@@ -204,8 +213,8 @@ export class EntryForm {
       throw new Error(`Not saved: ${cause}. Open it from the list to see its current value.`)
     }
     if (result === 'unchanged') return 'Already saved. You have not changed any field.'
-    this.#onChange()
     target.key = key
+    this.#onChange()
     return `Saved. ${await this.#load(target).catch(() => 'The key could not be read back.')}`
   }
 

@@ -6,7 +6,7 @@ import type { FleetSnapshot } from '../fleet-snapshot.ts'
 import { type KeyPage, KeySearch, searchTextOf } from '../key-search.ts'
 import { type Component, el, field } from './elements.ts'
 import { EntryForm, timeText } from './entry-form.ts'
-import { keyButton, visibleText } from './key-links.ts'
+import { keyButton, keysFragmentOf, visibleText, wantedIn } from './key-links.ts'
 import { cachePath, type Live } from './live.ts'
 import { nodeName } from './node-name.ts'
 import { StatusLine } from './status-line.ts'
@@ -39,12 +39,23 @@ export function keys(live: Live): Component<FleetSnapshot> {
   const tag = el('input', { id: 'tag', placeholder: 'product:1', required: '', ...plain })
   const status = new StatusLine()
   const changeStatus = new StatusLine()
-  const form = new EntryForm(live, () => find())
+  const form = new EntryForm(
+    live,
+    () => find(),
+    () => showAddress(),
+  )
   const table = entryTable(live, form)
   const more = el('button', { type: 'button', class: 'more', hidden: '', click: () => listMore() }, 'Show more')
   let fleet: FleetSnapshot | undefined
   let listing: Listing
+  /** The URL fragment that the view shows. The address differs from it after the user has navigated. */
+  let fragment: string | undefined
 
+  const showAddress = () => {
+    if (location.hash !== fragment) return
+    history.replaceState(undefined, '', keysFragmentOf(form.opened ?? listing))
+    fragment = location.hash
+  }
   const listMore = () =>
     status.run('Loading keys …', async (signal) => {
       const { cache, search, rows } = listing
@@ -65,6 +76,7 @@ export function keys(live: Live): Component<FleetSnapshot> {
     listing = { cache: cache.value, search: new KeySearch(pattern.value), rows: new Map() }
     table.update([])
     more.hidden = true
+    showAddress()
     void listMore()
   }
   const remove = (what: string, task: (cache: string) => Promise<unknown>) => {
@@ -118,20 +130,22 @@ export function keys(live: Live): Component<FleetSnapshot> {
       el('form', { class: 'row', submit: invalidate }, field('Tag', tag), el('button', whereAllowed, 'Invalidate')),
     ),
     update: (picture) => {
-      const isFirst = fleet === undefined
+      if (fleet === undefined)
+        for (const { name } of picture.contents?.caches ?? []) caches.append(el('option', { value: name }))
       fleet = picture
-      if (!isFirst) return
-      for (const { name } of picture.contents?.caches ?? []) caches.append(el('option', { value: name }))
-      const { wanted } = live
-      if (wanted) {
-        live.wanted = undefined
-        cache.value = wanted.cache
-        pattern.value = searchTextOf(wanted.key ?? '')
-        if (wanted.key !== undefined) void form.open(wanted.cache, wanted.key)
-      }
+      if (location.hash === fragment) return
+      fragment = location.hash
+      const wanted = wantedIn(fragment)
+      cache.value = wanted.cache
+      pattern.value = searchTextOf(wanted.key ?? '')
       find()
+      if (wanted.key === undefined) form.close()
+      else void form.open(wanted.cache, wanted.key)
     },
-    close: () => status.abort(),
+    close: () => {
+      fragment = undefined
+      status.abort()
+    },
   }
 }
 
@@ -156,7 +170,15 @@ function entryTable(live: Live, form: EntryForm): Table<Row> {
         timeText,
         'slim optional',
       ),
-      textColumn('Tags', ({ tags = [] }) => visibleText(tags.join(', ')), 'slim optional'),
+      {
+        title: 'Tags',
+        class: 'tags optional',
+        value: ({ tags = [] }) => tags.join(', '),
+        create: ({ tags = [] }) => {
+          const text = visibleText(tags.join(', '))
+          return el('span', { title: text }, text)
+        },
+      },
       {
         title: 'Owners',
         class: 'owners',

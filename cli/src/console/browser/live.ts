@@ -16,7 +16,7 @@ type DataOf<Type extends FeedEvent['type']> = Extract<FeedEvent, { type: Type }>
 /** A cache to open in the Keys view, optionally with a key. */
 export interface Wanted {
   readonly cache: string
-  readonly key?: string
+  readonly key?: string | undefined
 }
 
 export class Live {
@@ -28,8 +28,6 @@ export class Live {
   silence: string | undefined
   /** Whether the nodes reject the console's requests because it lacks a valid access token. */
   wantsToken = false
-  /** The keys to open the next time the Keys view is shown. */
-  wanted: Wanted | undefined
   readonly colours = new Colours()
 
   constructor(onChange: () => void) {

@@ -102,7 +102,7 @@ function draw(): void {
   const { picture, silence, isLocal } = live
   if (silence !== undefined) showHeadline({ level: 'bad', text: silence }, [])
   else if (picture) showHeadline(picture.condition, picture.notices)
-  const asked = location.hash.slice(1)
+  const [asked = ''] = location.hash.slice(1).split('?')
   const name = Object.hasOwn(views, asked) ? asked : 'overview'
   const wanted = views[name] as View
   questions.hidden = !wanted.isQuestion

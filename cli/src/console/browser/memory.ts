@@ -26,7 +26,7 @@ export function memory(live: Live): QuestionView {
   const others = el('p', { class: 'quiet' })
   prefixes.element.prepend(el('h2', {}, 'Largest prefixes'))
   prefixes.element.append(others)
-  const biggest = biggestTable(live)
+  const biggest = biggestTable()
   biggest.element.prepend(el('h2', {}, 'Largest keys'))
   const view = questionView(live, {
     question: 'memory',
@@ -77,13 +77,13 @@ function prefixTable(select: (row: PrefixRow) => void): Table<PrefixRow> {
   })
 }
 
-function biggestTable(live: Live): Table<BigKey> {
+function biggestTable(): Table<BigKey> {
   return new Table<BigKey>({
     label: 'Largest keys',
     class: 'stacked',
     keyOf: ({ cache, key }) => `${cache}/${key}`,
     columns: [
-      { title: 'Key', class: 'wide', value: ({ key }) => key, create: (row) => keysLink(live, row) },
+      { title: 'Key', class: 'wide', value: ({ key }) => key, create: (row) => keysLink(row) },
       textColumn('Cache', ({ cache }) => cache),
       numberColumn('TTL', ({ ttlMs = Number.POSITIVE_INFINITY }) => ttlMs, timeText),
       numberColumn('Size', ({ bytes }) => bytes, bytesText),

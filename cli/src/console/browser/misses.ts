@@ -25,7 +25,7 @@ export function misses(live: Live): QuestionView {
     class: 'stacked',
     keyOf: ({ name }) => name,
     columns: [
-      { title: 'Cache', value: ({ name }) => name, create: ({ name }) => keysLink(live, { cache: name }) },
+      { title: 'Cache', value: ({ name }) => name, create: ({ name }) => keysLink({ cache: name }) },
       numberColumn('Hit ratio', ({ hitRatio }) => hitRatio, percentText, 'slim'),
       numberColumn('Misses', ({ misses }) => misses, countText, 'slim'),
       ...causes.map(([cause, title]) =>

@@ -102,12 +102,12 @@ export function overview(live: Live): Component<FleetSnapshot> {
   })
   const charts = plots.map(([options, seriesOf]) => ({ chart: new Chart(options), seriesOf }))
   const nodes = nodeTable(live)
-  const hotKeys = hotKeyTable(live)
+  const hotKeys = hotKeyTable()
   const hot = el('div', { class: 'part' }, el('h2', {}, 'Hot keys'), hotKeys.element)
   const messages = pubSubTable()
   const risks = risksPart()
   const refused = refusedTable()
-  const collections = collectionTable(live)
+  const collections = collectionTable()
   const subscribed = el('p')
   const keyspace = el('div', { class: 'part' }, el('h2', {}, 'Keyspace notifications'), subscribed)
   const gaps = el('div', { class: 'part' }, el('h2', {}, 'Gaps'), el('p', {}, gapAdvice))
@@ -168,12 +168,12 @@ function nodeTable(live: Live): Table<NodeSnapshot> {
   })
 }
 
-function hotKeyTable(live: Live): Table<HotKey> {
+function hotKeyTable(): Table<HotKey> {
   return new Table<HotKey>({
     label: 'Hot keys',
     keyOf: ({ cache, key }) => `${cache}/${key}`,
     columns: [
-      { title: 'Key', value: ({ key }) => key, create: (hotKey) => keysLink(live, hotKey) },
+      { title: 'Key', value: ({ key }) => key, create: (hotKey) => keysLink(hotKey) },
       textColumn('Cache', ({ cache }) => cache),
       numberColumn('Operations per second', ({ perSecond }) => perSecond),
     ],
@@ -207,14 +207,14 @@ function pubSubTable(): Component<readonly NodeSnapshot[]> {
   }
 }
 
-function collectionTable(live: Live): Component<FleetSnapshot> {
+function collectionTable(): Component<FleetSnapshot> {
   const title = 'Large hashes and sets'
   const list = new Table<LargeCollection>({
     label: title,
     class: 'stacked',
     keyOf: ({ cache, key }) => `${cache}/${key}`,
     columns: [
-      { title: 'Key', value: ({ key }) => key, create: (collection) => keysLink(live, collection) },
+      { title: 'Key', value: ({ key }) => key, create: (collection) => keysLink(collection) },
       textColumn('Cache', ({ cache }) => cache),
       numberColumn('Full', ({ fullness }) => fullness, percentText),
       numberColumn('Rewritten per second', ({ rewrittenBytesPerSecond }) => rewrittenBytesPerSecond, bytesText),

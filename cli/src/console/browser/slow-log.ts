@@ -17,13 +17,13 @@ export function slowLog(live: Live): QuestionView {
       { ...numberColumn('Time', ({ time }) => Date.parse(time), clockText), class: 'slimmest' },
       numberColumn('Duration', ({ durationMs }) => durationMs, latencyText, 'slimmest'),
       textColumn('Waited for', ({ wait }) => wait, 'double'),
-      textColumn('Command', ({ command, error }) => visibleText(error ? `${command} (${error})` : command), 'slim'),
+      { title: 'Command', class: 'command double', value: ({ command }) => command, create: commandCell },
       textColumn('Cache', ({ cache }) => cache, 'slim'),
       {
         title: 'Key',
         class: 'double',
         value: ({ key }) => key,
-        create: ({ cache, key }) => (key === undefined ? el('span', {}, '–') : keysLink(live, { cache, key })),
+        create: ({ cache, key }) => (key === undefined ? el('span', {}, '–') : keysLink({ cache, key })),
       },
       numberColumn('Size', ({ bytes }) => bytes, bytesText, 'slimmest'),
       textColumn('Node', ({ node }) => node, 'slim'),
@@ -43,4 +43,10 @@ export function slowLog(live: Live): QuestionView {
       return `Showing the latest ${plural(commands.length, 'command')} that took at least ${latencyText(thresholdMs)}.`
     },
   })
+}
+
+/** Shows a command with its error. A name that is too long for its column wraps after a dot or an underscore. */
+function commandCell({ command, error }: ShownSlowCommand): HTMLElement {
+  const parts = visibleText(error ? `${command} (${error})` : command).split(/(?<=[._])/)
+  return el('span', {}, ...parts.flatMap((part) => [part, el('wbr')]))
 }
