@@ -279,6 +279,13 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: 'if (false)',
   },
   {
+    name: "a stopping fleet hands its entries to any node at a former member's address",
+    caughtBy: testOf('sim/conditions/seeds.test', 'a fleet merges with a node at a former'),
+    file: '#node/membership/successor-search.js',
+    find: 'this.#pending--, name)',
+    replace: 'this.#pending--)',
+  },
+  {
     name: 'an older clone without peers takes the name of a member',
     caughtBy: conditionsPlan('the established process keeps running'),
     file: '#node/membership/name-conflict.js',

@@ -464,6 +464,7 @@ export class SimProcess {
   #known(message: PeerMessage): PeerMessage {
     if (!this.hasOldMessages) return this.namesNoTurn ? ({ ...message, readyTurn: undefined } as never) : message
     const newFields = [
+      'to',
       'keptOutBy',
       'readyTurn',
       'founderId',

@@ -107,3 +107,27 @@ test('the last node tries only the members that left last, and not for long', as
   )
   t.ok(fleet.msUntil(() => !last.membership.isSeekingSuccessor, searchMsMax))
 })
+
+test("a fleet merges with a node at a former member's address only if it has that name, or is a seed", async (t) => {
+  for (const [seed, name, merges] of [
+    ['last', 'other', false],
+    ['last', 'removed', true],
+    ['removed', 'other', true],
+    ['lost', 'other', false],
+    ['lost', 'removed', true],
+  ] as const) {
+    const fleet = runningFleet(['last', 'removed', 'lost'], { seed: 1, seeds: [seed] })
+    for (const process of fleet.up.slice(1)) {
+      process.perform(process.membership.departed(fleet.now))
+      process.kill()
+    }
+    fleet.run(200)
+    const [last, other] = [fleet.process('last'), fleet.start(name, { url: urlOf('removed') })]
+    fleet.run(12_000)
+    last.perform(last.membership.leave(fleet.now))
+    last.perform(last.membership.seekSuccessor(fleet.now))
+    fleet.run(searchMsMax)
+    const haveMet = [last.status(name) === 'alive', other.status('last') !== undefined]
+    t.strictSame(haveMet, [merges, merges], `${name}, with the seed ${seed}`)
+  }
+})

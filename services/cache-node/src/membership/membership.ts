@@ -343,20 +343,23 @@ export class Membership {
     }
     const mismatch = this.#fleetMismatch(message) ?? groupingMismatch(this.#core.fleet.grouping, message)
     if (mismatch) return [refusal(requestId, 'RINGHOLD_WRONG_FLEET', mismatch, this.self.status !== 'alive')]
+    if (message.type === 'gossip' && message.to !== undefined && message.to !== this.self.name)
+      return [refusal(requestId, 'RINGHOLD_MEMBER_NOT_FOUND', `This is ${this.self.name}, not ${message.to}`, true)]
     return this.#handle(now, () => {
       const outdated = this.#merge(this.#fence.isClosed(now) ? withoutSuspicionOf(this.self, message) : message)
       const { self, effects } = this.#core
       if (message.from.instance !== self.instance) this.#unreachedWarning.reached()
-      if (this.#core.isSearching && message.from.name !== self.name) this.#seeds.addExtraSeed(message.from.urls.peer)
+      if (this.#core.isSearching && message.from.name !== self.name) this.#seeds.addExtraSeed(message.from)
       if (message.type === 'probe') return this.#indirectProber.handle(requestId, message)
       const seniority = message.seniority && this.#nameConflict.seniorityAgainst(message.seniority.member)
       if (message.seniority && seniority) {
         effects.push({ type: 'reply', requestId, message: { ...this.#builder.bare(), seniority } })
         return this.#nameConflict.decide(message.seniority)
       }
+      const rival = message.page ? undefined : this.#indirectProber.takeUndelivered(message.from)
       const answer = message.page
         ? this.#builder.replyPage(message.from.name, message.page.after)
-        : this.#builder.gossip(message.from.name, outdated, this.#indirectProber.takeUndelivered(message.from))
+        : this.#builder.gossip(message.from.name, outdated, rival && { rival })
       effects.push({ type: 'reply', requestId, message: answer })
     })
   }

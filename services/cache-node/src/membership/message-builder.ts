@@ -16,7 +16,6 @@ import {
   memberBytes,
   messageBytesMax,
   type Probe,
-  type Seniority,
   updateBytes,
 } from './messages/message.ts'
 import { retransmitLimit } from './settings.ts'
@@ -80,9 +79,9 @@ export class MessageBuilder {
    * Builds a regular gossip message for the member `to`. The records of the members in `lead` go before all queued
    * broadcasts.
    */
-  gossip(to: string, lead: Iterable<string> = [], rival?: Seniority): Gossip {
+  gossip(to: string, lead: Iterable<string> = [], extra?: Pick<Gossip, 'rival' | 'to'>): Gossip {
     const { broadcasts, settings, liveCount, self } = this.#core
-    const draft = new MessageDraft(this.#emptyBytes() + (rival ? jsonBytes({ rival }) : 0))
+    const draft = new MessageDraft(this.#emptyBytes() + (extra ? jsonBytes(extra) : 0))
     this.#addFalseDeathNotice(draft, to)
     const added = new Set([self.name])
     for (const name of lead) {
@@ -98,7 +97,7 @@ export class MessageBuilder {
       }
     }
     this.#addHeartbeats(draft)
-    return rival ? { ...this.#message(draft), rival } : this.#message(draft)
+    return extra ? { ...this.#message(draft), ...extra } : this.#message(draft)
   }
 
   /**
@@ -106,10 +105,10 @@ export class MessageBuilder {
    * names. The request carries this node's records after `send`, or none if `send` is undefined. It requests the peer's
    * records after `ask`.
    */
-  page(send: string | undefined, ask: string | undefined): Page {
-    const draft = new MessageDraft(this.#emptyBytes() + pageBytes(ask))
+  page(send: string | undefined, ask: string | undefined, to?: string): Page {
+    const draft = new MessageDraft(this.#emptyBytes() + pageBytes(ask) + (to ? jsonBytes({ to }) : 0))
     const next = this.#fill(draft, send)
-    return { message: { ...this.#message(draft), page: pageAfter(ask) }, next }
+    return { message: { ...this.#message(draft), ...(to && { to }), page: pageAfter(ask) }, next }
   }
 
   /**

@@ -88,13 +88,13 @@ export class PushPull {
     })
   }
 
-  /** Exchanges all pages of the member list with the peer at the given URL, and then calls `done`. */
-  run(peerUrl: string, done: (result: PushPullResult) => void): void {
-    this.#step({ peerUrl, send: '', ask: '', done })
+  /** Exchanges all pages of the member list with the peer at a URL. If `to` is given, the peer must have that name. */
+  run(peerUrl: string, done: (result: PushPullResult) => void, to?: string): void {
+    this.#step({ peerUrl, to, send: '', ask: '', done })
   }
 
-  #step({ peerUrl, send, ask, done }: PushPullState): void {
-    const { message, next } = this.#builder.page(send, ask)
+  #step({ peerUrl, to, send, ask, done }: PushPullState): void {
+    const { message, next } = this.#builder.page(send, ask, to)
     let isDone = false
     const sent = this.#core.send(peerUrl, message, (outcome) => {
       if (isDone) return
@@ -105,7 +105,7 @@ export class PushPull {
       // Stop if the peer's cursor does not advance, because the exchange would otherwise never end.
       const askNext = ask !== undefined && answered !== undefined && answered > ask ? answered : undefined
       if (next === undefined && askNext === undefined) return done({ type: 'done', peer: reply.from })
-      this.#step({ peerUrl, send: next, ask: askNext, done })
+      this.#step({ peerUrl, to, send: next, ask: askNext, done })
     })
     if (!sent) done({ type: 'failed', outcome: { type: 'failed' } })
   }
@@ -113,6 +113,7 @@ export class PushPull {
 
 interface PushPullState {
   readonly peerUrl: string
+  readonly to: string | undefined
   /**
    * The cursors for the next page to send and the next page to request. Each is the member name after which the page
    * starts, or undefined if there are no more pages.

@@ -42,9 +42,10 @@ export class Reconnector {
     for (const { member } of due.slice(0, settings.reconnectsPerSecond)) this.#contact(member)
   }
 
-  #contact({ name, urls }: Member): void {
+  #contact({ name, urls, status }: Member): void {
     this.#contactedAt.set(name, this.#core.awake)
-    this.#core.send(urls.peer, this.#builder.gossip(name, [name]), (outcome) => {
+    const message = this.#builder.gossip(name, [name], status === 'left' ? { to: name } : undefined)
+    this.#core.send(urls.peer, message, (outcome) => {
       if (outcome.type === 'reply' && outcome.message.from.name === name) this.#onReconnected(urls.peer)
     })
   }

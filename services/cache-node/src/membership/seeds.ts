@@ -56,7 +56,8 @@ export class Seeds {
   readonly #core: MembershipCore
   readonly #pushPull: PushPull
   #names: readonly SeedName[] = []
-  readonly #extraSeeds = new Set<string>()
+  /** The name of the node at each extra seed's URL. Only a configured seed may answer with any name. */
+  readonly #extraSeeds = new Map<string, string>()
   readonly #addresses = new Map<string, SeedAddress>()
   /**
    * `#hasMet` is true once another node has replied at a seed address. `#hasMetMember` is true once such a node had the
@@ -86,9 +87,9 @@ export class Seeds {
   }
 
   /** Adds a peer's URL as an extra seed. Called when a peer contacts this node while this node is still joining. */
-  addExtraSeed(url: string): void {
+  addExtraSeed({ name, urls: { peer: url } }: Member): void {
     if (this.#addresses.has(url) || this.#extraSeeds.size >= extraSeedsMax) return
-    this.#extraSeeds.add(url)
+    this.#extraSeeds.set(url, name)
     this.#updateAddresses()
   }
 
@@ -220,7 +221,9 @@ export class Seeds {
       if (address.isBusy || awake < address.dueAt || this.#canSkip(address)) continue
       busy++
       address.isBusy = true
-      this.#pushPull.run(address.url, (result) => this.#onPushPullDone(address, result))
+      const isConfigured = this.#names.some(({ urls }) => urls?.includes(address.url))
+      const to = isConfigured ? undefined : this.#extraSeeds.get(address.url)
+      this.#pushPull.run(address.url, (result) => this.#onPushPullDone(address, result), to)
     }
   }
 
@@ -232,7 +235,7 @@ export class Seeds {
    * Updates the table of seed addresses to match the latest DNS results, adding new addresses and removing old ones.
    */
   #updateAddresses(): void {
-    const urls = new Set([...this.#names.flatMap((name) => name.urls ?? []), ...this.#extraSeeds])
+    const urls = new Set([...this.#names.flatMap((name) => name.urls ?? []), ...this.#extraSeeds.keys()])
     for (const url of this.#addresses.keys()) if (!urls.has(url)) this.#addresses.delete(url)
     for (const url of urls) {
       if (this.#addresses.has(url)) continue

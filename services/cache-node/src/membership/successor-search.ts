@@ -1,7 +1,8 @@
 /**
  * The last node's search for a successor, before it exits with the only copies. A seed that restarted may have formed
  * another fleet, which the other restarted nodes have joined. The node therefore contacts its seeds and the members that
- * have left. If any of them replies, the fleets merge, and the ordinary handover follows.
+ * have left. If any of them replies, the fleets merge, and the ordinary handover follows. A seed may have any name, but
+ * a former member must have kept its own, because its address may now belong to another cache.
  */
 import type { BrokenLinks } from './broken-links.ts'
 import type { MembershipCore } from './core.ts'
@@ -42,9 +43,9 @@ export class SuccessorSearch {
     seeds.retryNow()
     const former = [...memberList.view.values()].filter(({ status }) => status === 'left')
     former.sort((a, b) => (memberList.goneMs(a.name, now) ?? 0) - (memberList.goneMs(b.name, now) ?? 0))
-    for (const { urls } of former.slice(0, formerMembersMax)) {
+    for (const { name, urls } of former.slice(0, formerMembersMax)) {
       this.#pending++
-      pushPull.run(urls.peer, () => this.#pending--)
+      pushPull.run(urls.peer, () => this.#pending--, name)
     }
   }
 }

@@ -106,6 +106,8 @@ export interface Seniority {
 
 export interface Gossip extends GossipEnvelope {
   readonly type: 'gossip'
+  /** Present in a request to a member that has left. A node with another name refuses it, except up to version 0.6.0. */
+  readonly to?: string
   /** A hash of the live records in the sender's member list. */
   readonly digest: number
   readonly rumours: readonly MemberUpdate[]

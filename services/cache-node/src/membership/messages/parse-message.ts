@@ -63,6 +63,7 @@ function message(body: Plain, sender: Member | undefined): PeerMessage {
       return {
         type: 'gossip',
         ...envelope(body, sender),
+        ...(body.to !== undefined && { to: text(body.to, nameCharsMax) }),
         digest: integer(body.digest, 0, 0xffffffff),
         rumours: rows(body.rumours).map(memberUpdate),
         heartbeats: rows(body.heartbeats).map(heartbeat),
