@@ -286,6 +286,13 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: 'this.#pending--)',
   },
   {
+    name: 'newcomers do not test the link between them',
+    caughtBy: testOf('sim/conditions/links.test', 'of two newcomers that cannot reach each other'),
+    file: '#node/membership/admission.js',
+    find: 'peers.length > 0 && lifecycle.isNewcomer',
+    replace: 'false',
+  },
+  {
     name: 'an older clone without peers takes the name of a member',
     caughtBy: conditionsPlan('the established process keeps running'),
     file: '#node/membership/name-conflict.js',

@@ -119,6 +119,50 @@ test('a newcomer names a member from which it could not claim ring tokens, and e
   t.ok(fleet.msUntil(() => fleet.agreed(['node-1', 'node-2', 'new']), 15_000))
 })
 
+test('of two newcomers that cannot reach each other, exactly one enters the ring', async (t) => {
+  underSeeds(t, 2, (seed, say) => {
+    for (const fault of ['cuts', 'firewalls', 'narrowLinks'] as const) {
+      for (const hasWaited of [false, true]) {
+        const fleet = runningFleet(['node-1', 'node-2'], { seed })
+        const names = seed % 2 === 0 ? ['a', 'b'] : ['b', 'a']
+        fleet[fault].add(names.map(urlOf).join('>'))
+        const added = names.map((name, at) => fleet.start(name, { seeds: [urlOf(`node-${at + 1}`)] }))
+        if (hasWaited) {
+          for (const { url } of added) fleet.routes.set(url, 'refused')
+          fleet.run(2_000)
+          fleet.routes.clear()
+        }
+        fleet.run(15_000)
+        const [waiting, ...others] = added.filter((process) => process.happened('joined').length === 0)
+        t.equal(others.length, 0, say(`one enters despite ${fault}`))
+        t.match(waiting?.membership.obstacle, /because [ab] cannot reach [ab] /, say('the other names the link'))
+        fleet[fault].clear()
+        t.ok(
+          fleet.msUntil(() => added.every(isAlive), 10_000),
+          say('it enters after the repair'),
+        )
+      }
+    }
+  })
+})
+
+test('a newcomer with a fault of its own keeps no other newcomer out', async (t) => {
+  for (const fault of faults) {
+    const fleet = runningFleet(three, { seed: 1 })
+    fleet.start('a', { seeds: [urlOf('node-1')] })
+    const healthy = fleet.start('b', { seeds: [urlOf('node-1')] })
+    breakNode(fleet, 'a', fault)
+    t.ok(
+      fleet.msUntil(() => isAlive(healthy), 5_000),
+      fault,
+    )
+    t.notOk(
+      healthy.logged('warn').some(({ link }) => link && !Object.hasOwn(link, 'waiting')),
+      'it does not withdraw',
+    )
+  }
+})
+
 test('of two unreachable processes with one name, the newer one exits', async (t) => {
   underSeeds(t, 4, (seed, say) => {
     for (const route of ['refused', 'silent', 'self'] as const) {

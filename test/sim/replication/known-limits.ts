@@ -22,7 +22,7 @@ export const knownLimits: Readonly<Record<string, KnownLimit>> = {
     {
       breach: /was read although it was invalidated/,
       plan: {
-        seed: 20005646,
+        seed: 20005648,
         nodes: 3,
         seedsKnown: 1,
         copies: 2,

@@ -9,6 +9,9 @@
  * because it could not claim that member's ring tokens, and calls for them would fail. If no other node is on the ring,
  * the node is admitted at once.
  *
+ * A newcomer also tests the other joining nodes. Of two that start together, at least one learns of the other from the
+ * probe of a common witness. If their link is broken, the larger name withdraws first, which lets the other one enter.
+ *
  * After a partition, a node may list all peers as dead. Its witness is then the peer that it has just met again.
  *
  * If the tests keep failing, the node withdraws and keeps testing. Some platforms publish an address only after
@@ -31,6 +34,8 @@ const failuresMin = 2
 const slowLinkTimeouts = 3
 /** How long a witness may fail to answer before the link is blamed. A crashed one is declared dead before that. */
 const unansweredMsMax = 8_000
+/** A newcomer gives a joining node with a larger name this much longer. The sum stays below `joinStallMsMax`. */
+const tieBreakMs = 1_500
 /** An unreached node reports ready after this long, because some platforms publish its name only then. */
 const readyAfterMs = 30_000
 /** A node waits for this long after a member last gave the turn to another node. It covers several gossip rounds. */
@@ -38,7 +43,7 @@ const turnLifetimeMs = 3_000
 
 interface Witness {
   readonly instance: string
-  readonly since: number
+  since: number
   dueAt: number
   result: LinkCheckResult
   failures: number
@@ -110,7 +115,7 @@ export class Admission {
 
   /** Starts the tests that are due, and acts on their results. Called after every input. */
   update(): void {
-    const { self, lifecycle } = this.#core
+    const { self, lifecycle, awake } = this.#core
     if (lifecycle.announced === undefined || lifecycle.keptOutBy) this.#metAgain = undefined
     if (!lifecycle.needsLinkTests) {
       if (this.#witnesses.size > 0) this.#witnesses.clear()
@@ -122,6 +127,11 @@ export class Admission {
     const isAlone = !this.#hasPeerOnRing()
     const isVerified = working.length > 0 && (working.length === peers.length || !isNewcomer)
     lifecycle.tested({ isVerified, isAlone })
+    if (isVerified && lifecycle.rejoinAsNewcomer()) {
+      for (const witness of this.#witnesses.values())
+        Object.assign(witness, { since: awake, dueAt: awake, result: 'unknown', failures: 0 })
+      return void this.#core.log('info', 'this node no longer stays off the ring')
+    }
     if (isVerified || (isAlone && this.#mayReturnFirst())) {
       this.#witnesses.clear()
       if (awaitsAdmission) this.#admit()
@@ -147,20 +157,28 @@ export class Admission {
   }
 
   #chooseWitnesses(): Member[] {
-    const { memberList, self, awake } = this.#core
-    const { names } = memberList
+    const { lifecycle, awake } = this.#core
     const before = this.#witnesses
-    const peers: Member[] = []
+    const peers = this.#nextPeers('alive')
     this.#witnesses = new Map()
-    for (let step = 1, at = names.indexOf(self.name); step < names.length && peers.length < witnessesMax; step++) {
-      const peer = memberList.livePeer(names[(at + step) % names.length] as string)
-      if (peer?.status === 'alive') peers.push(peer)
-    }
+    if (peers.length > 0 && lifecycle.isNewcomer) peers.push(...this.#nextPeers('joining'))
     if (peers.length === 0 && this.#metAgain) peers.push(this.#metAgain)
     for (const { name, instance } of peers) {
       const known = before.get(name)
       if (known?.instance === instance) this.#witnesses.set(name, known)
       else this.#witnesses.set(name, { instance, since: awake, dueAt: awake, result: 'unknown', failures: 0, tests: 0 })
+    }
+    return peers
+  }
+
+  /** Returns up to `witnessesMax` peers with a status, beginning after this node's name. */
+  #nextPeers(status: Member['status']): Member[] {
+    const { memberList, self } = this.#core
+    const { names } = memberList
+    const peers: Member[] = []
+    for (let step = 1, at = names.indexOf(self.name); step < names.length && peers.length < witnessesMax; step++) {
+      const peer = memberList.livePeer(names[(at + step) % names.length] as string)
+      if (peer?.status === status) peers.push(peer)
     }
     return peers
   }
@@ -192,9 +210,12 @@ export class Admission {
   }
 
   #confirmedFailures(): BrokenLink[] {
-    const { self, awake } = this.#core
-    return [...this.#witnesses.values()].flatMap(({ result, failures, since }) => {
+    const { self, awake, memberList } = this.#core
+    return [...this.#witnesses].flatMap(([name, { result, failures, since }]) => {
       if (typeof result === 'string' || failures < failuresMin) return []
+      // The fault may be that of the other joining node, which then withdraws in this time.
+      if (memberList.get(name)?.status === 'joining')
+        return awake - since >= unansweredMsMax + (name > self.name ? tieBreakMs : 0) ? result : []
       const hasAnswered = result.to === self.name || result.reason === 'large-messages'
       return hasAnswered || awake - since >= unansweredMsMax ? result : []
     })

@@ -4,7 +4,7 @@
  *      searching ─► testing ─► filling ─► member ◄─► merging          any phase ─► leaving ─► left
  *                      └────────────────────▲
  *
- *      testing, filling, member, merging ─► withdrawn ─► filling or member
+ *      testing, filling, member, merging ─► withdrawn ─► testing, filling or member
  *
  *      searching   The node looks for a fleet through its seeds, and serves no commands.
  *      testing     It is a newcomer, and tests its links (see admission.ts).
@@ -54,7 +54,7 @@ const phases: Record<LifecyclePhase, { status: Member['status']; next: readonly 
   filling: { status: 'joining', next: ['member', 'withdrawn', ...exits] },
   member: { status: 'alive', next: ['merging', 'withdrawn', ...exits] },
   merging: { status: 'alive', next: ['member', 'withdrawn', ...exits] },
-  withdrawn: { status: 'joining', next: ['filling', 'member', ...exits] },
+  withdrawn: { status: 'joining', next: ['testing', 'filling', 'member', ...exits] },
   leaving: { status: 'leaving', next: ['left'] },
   left: { status: 'left', next: [] },
 }
@@ -178,6 +178,17 @@ export class Lifecycle {
   tested({ isVerified, isAlone }: { isVerified: boolean; isAlone: boolean }): void {
     this.#isVerified = isVerified
     if (isVerified || !(isAlone || this.isNewcomer)) this.#founderId = undefined
+  }
+
+  /**
+   * Announces a withdrawn newcomer as joining again, and returns whether it did. The node must then repeat its tests,
+   * because other newcomers could not see it while it counted as gone.
+   */
+  rejoinAsNewcomer(): boolean {
+    if (this.#state.phase !== 'withdrawn' || this.#state.resumes !== 'testing') return false
+    this.#become({ phase: 'testing' })
+    this.#announce()
+    return true
   }
 
   /** Lets this node be filled, enter the ring or return to it. Returns true if its fill must start now. */

@@ -74,6 +74,8 @@ export const operations = {
       operator.stop(name)
     }
   },
+
+  'adding two nodes that cannot reach each other': newcomersApart,
 } satisfies Record<string, Operation>
 
 /** The operations that break a rule, each with that rule. docs/internals/faults.md describes them. */
@@ -82,7 +84,6 @@ export const knownFaults: Record<string, readonly [rule: string, operation: Oper
     'no deleted entry returns',
     returnOfReplacedMachine,
   ],
-  'two newcomers cannot reach each other': ['every key is readable', newcomersApart],
 }
 
 /** Starts a fleet, and performs the given operations or three drawn ones. It ends at the first broken rule. */
@@ -143,9 +144,17 @@ function returnOfReplacedMachine(operator: Operator): void {
 function newcomersApart(operator: Operator): void {
   const [member, first, second] = [operator.pick(operator.names), operator.newName(), operator.newName()]
   setLinks(operator, 'cut', first, [second])
-  for (const name of [first, second]) operator.start(name)
-  operator.wait(35_000)
-  operator.checkEntries(member)
+  for (const name of operator.pick([
+    [first, second],
+    [second, first],
+  ])) {
+    operator.start(name)
+    operator.wait(operator.pick([0, 0, 10, 30]))
+  }
+  for (let check = 0; check < 10; check++) {
+    operator.checkEntries(member)
+    operator.wait(2_000)
+  }
   setLinks(operator, 'heal', first, [second])
 }
 
