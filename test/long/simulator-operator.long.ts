@@ -1,9 +1,9 @@
-/** Runs each of the simulated operator's tasks, the known faults, and drawn runs, which SEED and SIM_COUNT choose. */
+/** Runs each of the simulated operator's tasks, and drawn runs, which SEED and SIM_COUNT choose. */
 import { setFlagsFromString } from 'node:v8'
 import t, { test } from 'tap'
 import { seed } from '../seed.ts'
 import { seedsFrom } from '../sim/plans.ts'
-import { knownFaults, operate, operations } from '../sim/replication/operator/operations.ts'
+import { operate, operations } from '../sim/replication/operator/operations.ts'
 import { inliningFlags } from '../sim/replication/worker-pool.ts'
 
 const runs = Number(process.env.SIM_COUNT ?? 15)
@@ -14,11 +14,6 @@ for (const [name, operation] of Object.entries(operations))
   test(`the entries survive ${name}`, async (t) => {
     const { breaches, steps } = operate(seed, [operation])
     t.strictSame(breaches, [], `SEED=${seed}`, { steps })
-  })
-
-for (const [name, [rule, operation]] of Object.entries(knownFaults))
-  test(`a known fault still shows: ${name}`, async (t) => {
-    t.strictSame(operate(1, [operation]).breaches, [rule], 'if it is fixed, move it to the operations')
   })
 
 for (const each of seedsFrom(seed, runs))

@@ -293,6 +293,13 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: 'false',
   },
   {
+    name: 'nodes do not pass on which side of a partition is the larger one',
+    caughtBy: testOf('sim/sides.test', 'only the largest side keeps its entries'),
+    file: '#node/membership/sides.js',
+    find: 'meeting.largest = other;',
+    replace: ';',
+  },
+  {
     name: 'an older clone without peers takes the name of a member',
     caughtBy: conditionsPlan('the established process keeps running'),
     file: '#node/membership/name-conflict.js',

@@ -465,6 +465,7 @@ export class SimProcess {
     if (!this.hasOldMessages) return this.namesNoTurn ? ({ ...message, readyTurn: undefined } as never) : message
     const newFields = [
       'to',
+      'side',
       'keptOutBy',
       'readyTurn',
       'founderId',

@@ -16,6 +16,7 @@ import type { PeerMessage } from './messages/message.ts'
 import { PartitionTracker } from './partition.ts'
 import { PeerOrder } from './peer-order.ts'
 import type { MembershipSettings } from './settings.ts'
+import { Sides } from './sides.ts'
 import type { Suspicion } from './suspicion.ts'
 import { WriteOffs } from './write-offs.ts'
 
@@ -49,6 +50,7 @@ export class MembershipCore {
   readonly suspicions = new Map<string, Suspicion>()
   readonly falseDeaths: FalseDeathNotices
   readonly partition: PartitionTracker
+  readonly sides: Sides
   readonly peerOrder: PeerOrder
   readonly health: LocalHealth
   readonly exchanges: Exchanges
@@ -80,6 +82,7 @@ export class MembershipCore {
     this.heartbeats = new Heartbeats(settings.gossipIntervalMs)
     this.falseDeaths = new FalseDeathNotices(this)
     this.partition = new PartitionTracker(this)
+    this.sides = new Sides(this)
     this.peerOrder = new PeerOrder(random)
     this.health = new LocalHealth(settings.healthMax)
     this.exchanges = new Exchanges(settings.exchangesMax, this.effects)

@@ -70,11 +70,12 @@ export class Disseminator {
     if (this.#hasUrgent && awake - this.#broadcastAt >= settings.urgentGapMs) this.broadcastNow()
   }
 
-  broadcastNow(): void {
+  /** Gossips with a few peers now, or with up to `peersMin` if that is more. */
+  broadcastNow(peersMin = 0): void {
     const { awake, settings, memberList, random } = this.#core
     this.#hasUrgent = false
     this.#broadcastAt = awake
-    const count = memberList.live.size - 1 <= fewPeers ? fewPeers : settings.fanout
+    const count = Math.max(peersMin, memberList.live.size - 1 <= fewPeers ? fewPeers : settings.fanout)
     const accept = (name: string): boolean => memberList.livePeer(name) !== undefined
     for (const name of sample([...memberList.live], count, { random, accept })) this.contact(name)
   }

@@ -68,6 +68,11 @@ export class Heartbeats {
     return this.#states.get(name)?.at
   }
 
+  /** Returns a member's highest heartbeat, or 0 if none is known. */
+  countOf(name: string): number {
+    return this.#states.get(name)?.heartbeat[2] ?? 0
+  }
+
   /** Yields the heartbeats, most recently updated first. */
   *newest(): Generator<Heartbeat> {
     for (let index = this.#log.length - 1; index >= 0; index--) {

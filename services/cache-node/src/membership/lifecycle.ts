@@ -274,13 +274,19 @@ export class Lifecycle {
   }
 
   /**
-   * Drops the entries if this node was paused or partitioned for so long that it may have missed deletes. Called
+   * Drops the entries if this node was paused for so long that it may have missed deletes. Called
    * whenever the node learns more about that outage.
    */
   dropIfOutdated(): void {
     const { outage } = this.#core.partition
     if (outage?.isOutdated && this.#hasEntered)
       this.#dropEntries(`this node was paused or partitioned from the fleet for ${Math.round(outage.ms)} ms`)
+  }
+
+  /** Drops the entries of the smaller side of a partition, including those that a newcomer has been filled with. */
+  yieldToLargerSide(apartMs: number): void {
+    if (this.#hasEntered || !this.isNewcomer)
+      this.#dropEntries(`this node was on the smaller side of a partition for ${apartMs} ms`)
   }
 
   /** Drops the entries once this node has been off the ring for so long that it may have missed deletes. */

@@ -14,6 +14,7 @@
  *    │ detector · probe               direct and indirect probes, suspicion, declaring dead   │
  *    │ quick-probes                   confirming early that a member does not respond         │
  *    │ reconnector · partition        contacting dead members; detecting outdated entries     │
+ *    │ sides                          which side of a long partition drops its entries        │
  *    │ fleet-ids                      the IDs by which clients recognize the fleet            │
  *    │ fence                          refusing commands after the process was paused          │
  *    │        all share one MembershipCore: member list, heartbeats, broadcasts, exchanges    │
@@ -172,10 +173,7 @@ export class Membership {
       gone: () => this.#seeds.memberGone(),
       viewChanged: () => this.#noteView(),
       fleetIdsChanged: () => core.effects.push({ type: 'fleet-ids' }),
-      returned: (name) => {
-        core.partition.returned(name)
-        this.#lifecycle.dropIfOutdated()
-      },
+      returned: (name) => core.partition.returned(name),
       urgent: () => this.#disseminator.markUrgent(),
     })
     this.#ownRecord = new OwnRecord(core, (received) => this.#nameConflict.begin(received))
@@ -389,7 +387,8 @@ export class Membership {
   }
 
   /** Applies a message, and returns the names of the members for which its sender has outdated records. */
-  #merge(message: Gossip | Probe | Probed): Set<string> {
+  #merge(received: Gossip | Probe | Probed): Set<string> {
+    const message = received.type === 'gossip' ? this.#core.partition.withoutObsoleteDeaths(received) : received
     const { name, instance } = this.self
     this.#nameConflict.contacted(message.from)
     this.#admission.contacted(message)
@@ -400,7 +399,12 @@ export class Membership {
     const probed = message.type === 'probed' ? message.target?.member : undefined
     if (probed?.name === name && probed.instance !== instance && probed.urls.peer === this.self.urls.peer)
       this.#nameConflict.begin(probed)
-    return this.#messages.merge(message)
+    const apartMs = this.#core.sides.received(message)
+    if (apartMs !== undefined) this.#lifecycle.yieldToLargerSide(apartMs)
+    const outdated = this.#messages.merge(message)
+    // The rest of this side must drop its entries too, before this node can copy them back.
+    if (apartMs !== undefined) this.#disseminator.broadcastNow(this.#core.settings.exchangesMax / 4)
+    return outdated
   }
 
   /**

@@ -55,12 +55,14 @@ export class MessageBuilder {
     const { keptOutBy, founderId } = this.#core.lifecycle
     const { lacksCopies } = this.#core.writeOffs
     const { readyTurn } = this.#core
-    if (!keptOutBy && !readyTurn && !founderId && !lacksCopies) return undefined
+    const side = this.#core.sides.announced
+    if (!keptOutBy && !readyTurn && !founderId && !lacksCopies && !side) return undefined
     return {
       ...(keptOutBy && { keptOutBy }),
       ...(readyTurn && { readyTurn }),
       ...(founderId && { founderId }),
       ...(lacksCopies && { lacksCopies }),
+      ...(side && { side }),
     }
   }
 

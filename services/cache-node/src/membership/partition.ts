@@ -1,42 +1,54 @@
 /**
- * Estimates how long this node was cut off from the fleet, once it learns that it was declared dead. The node may have
- * missed deletes during that outage. An outage longer than `outageMsMax` makes its entries outdated, unless the node was
- * on the larger side of a network partition.
+ * Estimates how long this node was cut off from the fleet, during which time it may have missed deletes.
  *
- *       a pause          The outage is the length of the pause, regardless of the other nodes.
- *       a partition      The outage began when this node marked members dead that now turn out to be alive.
- *                        The smaller side is outdated. In a tie, the side with the smallest name keeps its entries.
+ *       a pause          The outage is the length of the pause. After `outageMsMax`, the node's entries are outdated.
+ *       a partition      The outage is the age of the deaths that turn out to be false. sides.ts decides which side's
+ *                        entries are outdated.
  *
  * The monotonic clock of a suspended machine may not show the pause. In that case, peers report how long they had this
  * node marked dead. A gap between the machine's clocks does not prove a suspend, because a clock may have been
  * adjusted.
- *
- * The node tells the two sides of a partition apart by the time at which it marked each member dead. All members of the
- * other side are marked dead within `sameSideWindowMs`. While the partition heals, the other side's gossip can mark
- * more members dead. Those members were on this node's side.
- *
- * Each node decides by itself. A crash at the time of the partition can therefore make both sides consider themselves
- * the smaller side.
  */
+import { isGone, type Member } from '@ringhold/sdk/membership'
+import { isOnRing } from '@ringhold/sdk/protocol'
+import type { Heartbeats } from './heartbeats.ts'
 import type { MemberList } from './member-list.ts'
+import type { Gossip, Probe, Probed } from './messages/message.ts'
 import type { MembershipSettings } from './settings.ts'
 
 /** How long after a pause or partition this node keeps using incoming gossip to work out how long it was cut off. */
-const healingWindowMs = 60_000
+export const healingWindowMs = 60_000
 /** Members that were marked dead within this time of each other count as the same side of a partition. */
 const sameSideWindowMs = 30_000
 
-/** How long this node was paused or partitioned, and whether its entries are outdated as a result. */
+/** What one message shows of a partition between its sender and this node. */
+export interface Contact {
+  /** Whether neither the sender nor any member that it shows as running is on this node's side. */
+  readonly isApart: boolean
+  /** For how long this node has had a member marked dead that the message shows as running. */
+  readonly missedMs: number
+  /** For how long the message calls a live member dead, and for how long it calls this node dead. */
+  readonly reportedMs: number
+  readonly selfReportedMs: number
+}
+
+/** How long this node was paused or partitioned, and whether a pause has made its entries outdated. */
 export interface Outage {
   readonly ms: number
   readonly isOutdated: boolean
 }
 
+/** A duration, and the time at which it ended. */
+interface Span {
+  readonly ms: number
+  readonly at: number
+}
+
 /** The fields of `MembershipCore` that the tracker reads. */
-interface PartitionContext {
+export interface PartitionContext {
   readonly now: number
   readonly awake: number
-  readonly sender: string
+  readonly heartbeats: Heartbeats
   readonly settings: MembershipSettings
   readonly memberList: MemberList
 }
@@ -45,9 +57,13 @@ export class PartitionTracker {
   readonly #core: PartitionContext
   /** When this node marked each dead member as dead, regardless of the times that other nodes report. */
   readonly #markedDeadAt = new Map<string, number>()
-  /** For each member that recently came back from the dead state, when it was marked dead and when it came back. */
-  readonly #returned = new Map<string, { readonly goneAt: number; readonly at: number }>()
-  #pause: { readonly ms: number; readonly wokeAt: number } | undefined
+  /** The longest partition that has recently ended, by this node's own record of deaths. */
+  #missed: Span | undefined
+  /** The heartbeats that the senders of the latest messages had at the last tick. */
+  readonly #heartbeatsAtTick = new Map<string, number>()
+  #pause: Span | undefined
+  /** When a message last showed that the fleet has run on for a long time while this node did not. */
+  #skippedAt = Number.NEGATIVE_INFINITY
   /**
    * When this node last resumed from a pause, on the clock that excludes pauses. If peers report an outage of this node
    * soon afterwards, the report is attributed to that pause.
@@ -64,9 +80,80 @@ export class PartitionTracker {
     this.#core = core
   }
 
+  /** From this age on, a death may belong to a partition that the other side already counts as too long. */
+  get longMs(): number {
+    return this.#core.settings.outageMsMax / 2
+  }
+
+  /** Whether this node has just resumed from a long pause, so that its member list describes no side. */
+  get hasSlept(): boolean {
+    const { now, settings } = this.#core
+    return now - this.#skippedAt <= healingWindowMs || this.#recentMs(this.#pause) >= settings.outageMsMax
+  }
+
+  /** The age of the oldest death in the member list, or 0. */
+  get oldestDeathMs(): number {
+    let ms = 0
+    for (const { name } of this.#core.memberList.dead()) ms = Math.max(ms, this.goneMs(name))
+    return ms
+  }
+
+  /** Returns how long a member has been gone from this node's side, or 0 if it is live or unknown. */
+  goneMs(name: string): number {
+    const ms = this.#core.memberList.goneMs(name, this.#core.now)
+    return ms !== undefined && this.#markedDeadAt.has(name) ? this.markedDeadMs(name) : (ms ?? 0)
+  }
+
+  /** Returns the dead members that were lost about `ms` ago. */
+  lostAbout(ms: number, withinMs = sameSideWindowMs): Member[] {
+    return [...this.#core.memberList.dead()].filter(({ name }) => Math.abs(this.goneMs(name) - ms) <= withinMs)
+  }
+
+  /**
+   * Removes the old deaths from the gossip of a process that has been replaced under its own name. The replacement has
+   * erased the record of that partition, so the members would take those deaths for a pause of their own.
+   */
+  withoutObsoleteDeaths(message: Gossip): Gossip {
+    const { name, instance, incarnation } = message.from
+    const known = this.#core.memberList.get(name)
+    if (!known || known.instance === instance || known.incarnation < incarnation) return message
+    return { ...message, rumours: message.rumours.filter(({ ageMs = 0 }) => ageMs < this.longMs) }
+  }
+
+  /** Compares a message with the member list. It must be called before the message is merged. */
+  contacted(message: Gossip | Probe | Probed): Contact {
+    const { memberList, now } = this.#core
+    const { from } = message
+    const contact = { isApart: !memberList.live.has(from.name), missedMs: 0, reportedMs: 0, selfReportedMs: 0 }
+    const runs = ({ name, status }: Member): void => {
+      if (status === 'dead') contact.missedMs = Math.max(contact.missedMs, this.goneMs(name))
+      else if (isOnRing(status)) contact.isApart = false
+    }
+    const gossip = message.type === 'gossip' ? message : undefined
+    for (const { member, ageMs = 0 } of [{ member: from, ageMs: 0 }, ...(gossip?.rumours ?? [])]) {
+      const known = memberList.get(member.name)
+      if (known?.instance !== member.instance) continue
+      if (!isGone(member.status)) runs(known)
+      else if (member.status === 'dead' && !isGone(known.status)) {
+        contact.reportedMs = Math.max(contact.reportedMs, ageMs)
+        if (known === memberList.self) contact.selfReportedMs = Math.max(contact.selfReportedMs, ageMs)
+      }
+    }
+    for (const [name, incarnation] of gossip?.heartbeats ?? []) {
+      const known = memberList.get(name)
+      if (known?.incarnation === incarnation) runs(known)
+    }
+    this.#noteMissed(contact.missedMs)
+    if (this.#hasJumped(message) || this.#isUnexplained(from, contact.selfReportedMs)) this.#skippedAt = now
+    // The merge may overwrite the deaths that explain this outage, if those members have left or restarted since.
+    const apartMs = Math.max(contact.reportedMs, message.side?.met?.apartMs ?? 0)
+    if (apartMs >= this.longMs) this.#noteMissed(Math.min(apartMs, this.oldestDeathMs))
+    return contact
+  }
+
   /** Records that this node has just resumed from a pause of the given length. */
   woke(pausedMs: number): void {
-    this.#pause = { ms: pausedMs, wokeAt: this.#core.now }
+    this.#pause = { ms: pausedMs, at: this.#core.now }
     this.#wokeAwake = this.#core.awake
   }
 
@@ -115,9 +202,8 @@ export class PartitionTracker {
 
   /** Records that a member that this node had marked dead is alive again. */
   returned(name: string): void {
-    const goneAt = this.#markedDeadAt.get(name)
+    this.#noteMissed(this.markedDeadMs(name))
     this.#markedDeadAt.delete(name)
-    if (goneAt !== undefined) this.#returned.set(name, { goneAt, at: this.#core.now })
   }
 
   /** Records that other nodes declared this node dead. */
@@ -131,25 +217,19 @@ export class PartitionTracker {
   get outage(): Outage | undefined {
     const { now, settings } = this.#core
     if (this.#declaredDeadAt === undefined || now - this.#declaredDeadAt > healingWindowMs) return undefined
-    const pausedMs = this.#pause !== undefined && now - this.#pause.wokeAt <= healingWindowMs ? this.#pause.ms : 0
-    const goneAt = this.#othersGoneAt()
-    const partitionedMs = goneAt === undefined ? 0 : now - goneAt
-    const isOutdated =
-      pausedMs >= settings.outageMsMax ||
-      (goneAt !== undefined && partitionedMs >= settings.outageMsMax && this.#isSmallerThan(this.#otherSide(goneAt)))
-    return { ms: Math.max(pausedMs, partitionedMs), isOutdated }
+    const pausedMs = this.#recentMs(this.#pause)
+    return { ms: Math.max(pausedMs, this.#recentMs(this.#missed)), isOutdated: pausedMs >= settings.outageMsMax }
   }
 
   /** Clears the recorded outage. Called after the node has dropped its outdated entries. */
   forget(): void {
     this.#declaredDeadAt = undefined
     this.#pause = undefined
-    this.#returned.clear()
   }
 
   tick(): void {
-    const { now, memberList } = this.#core
-    for (const [name, { at }] of this.#returned) if (now - at > healingWindowMs) this.#returned.delete(name)
+    const { memberList } = this.#core
+    this.#heartbeatsAtTick.clear()
     for (const name of this.#markedDeadAt.keys())
       if (memberList.get(name)?.status !== 'dead') this.#markedDeadAt.delete(name)
   }
@@ -159,42 +239,32 @@ export class PartitionTracker {
    * resumed from a pause, or if it had some peers marked dead during the outage.
    */
   #noticedOutage(reportedMs: number): boolean {
-    const { now, awake } = this.#core
-    const goneAt = [...this.#markedDeadAt.values(), ...[...this.#returned.values()].map((returned) => returned.goneAt)]
-    return awake - this.#wokeAwake <= healingWindowMs || goneAt.some((at) => at <= now - reportedMs / 2)
+    if (this.#core.awake - this.#wokeAwake <= healingWindowMs) return true
+    return !this.hasSlept && Math.max(this.oldestDeathMs, this.#recentMs(this.#missed)) >= reportedMs / 2
   }
 
-  /**
-   * Returns when this node lost contact with the other side of a partition: the earliest time at which it marked a
-   * member dead that has turned out to be alive. That includes the sender of the current message.
-   */
-  #othersGoneAt(): number | undefined {
-    let earliest = this.#markedDeadAt.get(this.#core.sender)
-    for (const { goneAt } of this.#returned.values()) earliest = Math.min(earliest ?? goneAt, goneAt)
-    return earliest
+  /** Returns whether a live member has run for a long time since this node's last tick. */
+  #hasJumped({ from, heartbeat }: Gossip | Probe | Probed): boolean {
+    const { memberList, heartbeats, settings } = this.#core
+    if (memberList.livePeer(from.name)?.instance !== from.instance) return false
+    const before = this.#heartbeatsAtTick.get(from.name) ?? (heartbeats.countOf(from.name) || heartbeat)
+    this.#heartbeatsAtTick.set(from.name, before)
+    return (heartbeat - before) * settings.gossipIntervalMs >= this.longMs
   }
 
-  #otherSide(goneAt: number): string[] {
-    const names: string[] = []
-    const add = (name: string, at: number) => {
-      if (Math.abs(at - goneAt) <= sameSideWindowMs) names.push(name)
-    }
-    for (const [name, at] of this.#markedDeadAt) add(name, at)
-    for (const [name, returned] of this.#returned) add(name, returned.goneAt)
-    return names
+  /** Returns whether a process that this node has never met reports a long outage, at whose start no member was lost. */
+  #isUnexplained(from: Member, reportedMs: number): boolean {
+    if (reportedMs < this.longMs || this.#recentMs(this.#missed) >= reportedMs / 2) return false
+    const known = this.#core.memberList.get(from.name)
+    if (known?.instance === from.instance || known?.status === 'dead') return false
+    return this.lostAbout(reportedMs, 2 * sameSideWindowMs).length === 0
   }
 
-  #isSmallerThan(others: readonly string[]): boolean {
-    const { now, memberList } = this.#core
-    const otherSide = new Set(others)
-    const ours = [...memberList.live].filter((name) => !otherSide.has(name))
-    for (const [name, at] of this.#markedDeadAt)
-      if (now - at <= healingWindowMs && !otherSide.has(name)) ours.push(name)
-    if (ours.length !== others.length) return ours.length < others.length
-    return smallest(others) < smallest(ours)
+  #noteMissed(ms: number): void {
+    if (ms > this.#recentMs(this.#missed)) this.#missed = { ms, at: this.#core.now }
   }
-}
 
-function smallest(names: readonly string[]): string {
-  return names.reduce((least, name) => (name < least ? name : least))
+  #recentMs(span: Span | undefined): number {
+    return span !== undefined && this.#core.now - span.at <= healingWindowMs ? span.ms : 0
+  }
 }

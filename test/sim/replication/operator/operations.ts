@@ -76,15 +76,9 @@ export const operations = {
   },
 
   'adding two nodes that cannot reach each other': newcomersApart,
-} satisfies Record<string, Operation>
 
-/** The operations that break a rule, each with that rule. docs/internals/faults.md describes them. */
-export const knownFaults: Record<string, readonly [rule: string, operation: Operation]> = {
-  'a replaced machine returns after twelve minutes, and meets its replacement first': [
-    'no deleted entry returns',
-    returnOfReplacedMachine,
-  ],
-}
+  'the return of machines that were cut off for twelve minutes': returnAfterPartition,
+} satisfies Record<string, Operation>
 
 /** Starts a fleet, and performs the given operations or three drawn ones. It ends at the first broken rule. */
 export function operate(seed: number, given?: readonly Operation[]): Operator {
@@ -126,18 +120,24 @@ function rollOutPeerUrl(operator: Operator, peerUrlOf: (name: string) => string)
   operator.rollOut(undefined, operator.pick([restarted, restarted.toReversed()]))
 }
 
-function returnOfReplacedMachine(operator: Operator): void {
-  const [away, ...old] = operator.names as [string, ...string[]]
-  const replacement = operator.newName()
-  setLinks(operator, 'cut', away, [...old, replacement])
-  operator.awaitHealth(old)
-  operator.start(replacement)
-  operator.awaitHealth([...old, replacement])
-  operator.deleteSome(replacement)
+/** Cuts a machine off, and adds nodes to one side or to both. The newest nodes of the two sides then meet first. */
+function returnAfterPartition(operator: Operator): void {
+  const few = [operator.pick(operator.names)]
+  const many = operator.names.filter((name) => !few.includes(name))
+  for (const name of few) setLinks(operator, 'cut', name, many)
+  for (const side of operator.pick([[many], [many, few]])) {
+    operator.awaitHealth(side)
+    const name = operator.newName()
+    setLinks(operator, 'cut', name, side === few ? many : few)
+    operator.start(name, { seeds: operator.names.map(urlOf) })
+    side.unshift(name)
+    operator.awaitHealth(side)
+  }
+  operator.deleteSome(many[0])
   operator.wait(12 * 60_000)
-  setLinks(operator, 'heal', away, [replacement])
-  operator.until(() => operator.world.named(away)?.member(replacement) !== undefined)
-  setLinks(operator, 'heal', away, old)
+  setLinks(operator, 'heal', few[0] as string, many.slice(0, 1))
+  operator.until(() => operator.world.named(few[0] as string)?.member(many[0] as string) !== undefined)
+  for (const name of few) setLinks(operator, 'heal', name, many)
   operator.wait(20_000)
 }
 

@@ -62,12 +62,23 @@ export interface GossipEnvelope {
   readonly founderId?: string
   /** Present while a replaced member is not written off, and the sender's entries lack copies. See write-offs.ts. */
   readonly lacksCopies?: true
+  /** Present while the sender has a member that has long been dead, or has just met one again. See sides.ts. */
+  readonly side?: Side
   /** The seniority of another process with the receiver's name, which could not reach the receiver. */
   readonly rival?: Seniority
   /** Present in the probes between two processes with one name, and in the replies. A relaying node copies it. */
   readonly seniority?: Seniority
   /** Meaningless text that makes a probe and its reply large. See link-check.ts. */
   readonly padding?: string
+}
+
+/** One side of a possible partition: the size of its ring, and the process with the smallest name on that ring. */
+export interface Side {
+  readonly size: number
+  readonly name: string
+  readonly instance: string
+  /** Present if sides met `ageMs` ago, after `apartMs` apart. This side is then the largest that the sender knows. */
+  readonly met?: { readonly apartMs: number; readonly ageMs: number }
 }
 
 /** The reasons for which a node cannot reach another. link-check.ts explains each one. */

@@ -22,6 +22,7 @@ import {
   type ProbeOutcome,
   recordBytesMax,
   type Seniority,
+  type Side,
 } from './message.ts'
 
 const nameCharsMax = 255
@@ -117,9 +118,19 @@ function envelope(body: Plain, sender: Member | undefined): GossipEnvelope {
     ...(body.readyTurn !== undefined && { readyTurn: text(body.readyTurn, nameCharsMax) }),
     ...(body.founderId !== undefined && { founderId: text(body.founderId, otherCharsMax) }),
     ...(body.lacksCopies === true && { lacksCopies: true }),
+    ...(body.side !== undefined && { side: side(plain(body.side)) }),
     ...(body.rival !== undefined && { rival: seniority(plain(body.rival)) }),
     ...(body.seniority !== undefined && { seniority: seniority(plain(body.seniority)) }),
     ...(body.padding !== undefined && { padding: text(body.padding, messageBytesMax) }),
+  }
+}
+
+function side({ size, name, instance, met }: Plain): Side {
+  return {
+    size: count(size),
+    name: text(name, nameCharsMax),
+    instance: text(instance, otherCharsMax),
+    ...(met !== undefined && { met: { apartMs: count(plain(met).apartMs), ageMs: count(plain(met).ageMs) } }),
   }
 }
 

@@ -1,0 +1,120 @@
+/**
+ * Decides which side of a partition drops its entries after more than `outageMsMax`. The side with the larger ring keeps
+ * them, and in a tie the side with the smallest name.
+ *
+ *      apart      A node with a long-dead member describes its own ring in every message.
+ *      meeting    Before it merges a message from another side, the node records the larger of the two sides.
+ *      healing    Its messages carry that side instead. Every node adopts the largest side that it receives, and drops
+ *                 its entries if that side's smallest member has not been with it.
+ *
+ * The verdict thus travels with the first records from the other side, and the merging member lists cannot change it.
+ * Peers up to version 0.6.0 describe no side, so their side is estimated from the members that were lost together.
+ */
+import type { Member } from '@ringhold/sdk/membership'
+import { isOnRing } from '@ringhold/sdk/protocol'
+import type { Gossip, Probe, Probed, Side } from './messages/message.ts'
+import { healingWindowMs, type PartitionContext, type PartitionTracker } from './partition.ts'
+
+interface Meeting {
+  at: number
+  apartMs: number
+  largest: Side
+  /** The estimate of the other side, until this node has dropped its entries. */
+  estimate: Side | undefined
+}
+
+type SidesContext = PartitionContext & { readonly partition: PartitionTracker }
+
+export class Sides {
+  readonly #core: SidesContext
+  #lastMeeting: Meeting | undefined
+
+  constructor(core: SidesContext) {
+    this.#core = core
+  }
+
+  /** The side that this node's messages carry. */
+  get announced(): Side | undefined {
+    const { partition, now } = this.#core
+    const meeting = this.#meeting
+    if (meeting) return { ...meeting.largest, met: { apartMs: meeting.apartMs, ageMs: Math.ceil(now - meeting.at) } }
+    return partition.oldestDeathMs >= partition.longMs ? this.#ownSide() : undefined
+  }
+
+  /** Handles a message before it is merged. If this node must drop its entries, it returns the time spent apart. */
+  received(message: Gossip | Probe | Probed): number | undefined {
+    const { partition, settings, now } = this.#core
+    const { side } = message
+    const { isApart, missedMs, reportedMs, selfReportedMs } = partition.contacted(message)
+    const shownMs = Math.max(missedMs, reportedMs)
+    const isLong = shownMs >= partition.longMs
+    if (!isLong && !side?.met) return undefined
+    // A sender that has not missed this side was paused, and still counts it as its own.
+    const other = side?.met || (isApart && reportedMs >= partition.longMs) ? side : undefined
+    const own = this.#meeting?.largest ?? this.#ownSide()
+    const order = other ? compareSides(other, own) : -1
+    if (side && !isApart && order < 0) return undefined
+
+    const { oldestDeathMs } = partition
+    const apartMs = shownMs || Math.min(side?.met?.apartMs ?? 0, oldestDeathMs)
+    // The time in transit is added, so that nodes cannot prolong a meeting by repeating it to each other.
+    const ageMs = side?.met && !(isApart && isLong) ? side.met.ageMs + settings.probeTimeoutMs : 0
+    const meeting = this.#meeting ?? { at: now - ageMs, apartMs, largest: own, estimate: this.#estimate(apartMs) }
+    this.#lastMeeting = meeting
+    if (side || isApart) meeting.at = Math.max(meeting.at, now - ageMs)
+    meeting.apartMs = Math.max(meeting.apartMs, apartMs)
+    if (other && order > 0) meeting.largest = other
+
+    // A late repetition may name a member that has restarted since, and therefore looks foreign.
+    const isCurrent = ageMs < this.#windowMs / 2 || (isApart && isOnRing(message.from.status))
+    const isSmaller = other
+      ? order > 0 && this.#isForeign(other, selfReportedMs) && oldestDeathMs >= partition.longMs && isCurrent
+      : !side && selfReportedMs >= partition.longMs && meeting.estimate && compareSides(meeting.estimate, own) > 0
+    if (!isSmaller || apartMs < settings.outageMsMax) return undefined
+    meeting.estimate = undefined
+    return apartMs
+  }
+
+  /** How long a meeting lasts. It ends before another partition can have become long. */
+  get #windowMs(): number {
+    return Math.min(healingWindowMs, this.#core.partition.longMs)
+  }
+
+  get #meeting(): Meeting | undefined {
+    const meeting = this.#lastMeeting
+    return meeting && this.#core.now - meeting.at < this.#windowMs ? meeting : undefined
+  }
+
+  /** Returns this node's ring. Its size is 0 if the node has not seen a long partition, so that it outweighs no side. */
+  #ownSide(): Side {
+    const { memberList, partition } = this.#core
+    const { name, instance } = memberList.self
+    const counts = partition.oldestDeathMs >= partition.longMs && !partition.hasSlept
+    const ring = [...memberList.view.values()].filter(({ status }) => isOnRing(status))
+    // Members that have only just died still count, so that a brief second partition does not split this side.
+    return sideOf(counts ? [...ring, ...partition.lostAbout(0, this.#windowMs)] : []) ?? { size: 0, name, instance }
+  }
+
+  #estimate(apartMs: number): Side | undefined {
+    const { partition } = this.#core
+    return partition.hasSlept ? undefined : sideOf(partition.lostAbout(apartMs))
+  }
+
+  /** Returns whether a side's smallest member is unknown, or has been apart from this node for too long. */
+  #isForeign({ size, name, instance }: Side, selfReportedMs: number): boolean {
+    const { memberList, partition, settings } = this.#core
+    const goneMsMin = selfReportedMs >= settings.outageMsMax ? partition.longMs : settings.outageMsMax
+    return size > 0 && (memberList.get(name)?.instance !== instance || partition.goneMs(name) >= goneMsMin)
+  }
+}
+
+function sideOf(members: readonly Member[]): Side | undefined {
+  if (members.length === 0) return undefined
+  const { name, instance } = members.reduce((least, member) => (member.name < least.name ? member : least))
+  return { size: members.length, name, instance }
+}
+
+/** Returns a positive number if side `a` keeps its entries against side `b`. */
+function compareSides(a: Side, b: Side): number {
+  return a.size - b.size || Number(a.name < b.name) - Number(a.name > b.name)
+}

@@ -1,0 +1,133 @@
+/** Tests which nodes drop their entries if the fleet has changed during a long partition or pause. */
+import { test } from 'tap'
+import { sampledCases } from '../sample.ts'
+import { type SimFleet, urlOf } from './fleet.ts'
+import { runningFleet, underSeeds } from './scenario.ts'
+
+/** A short limit keeps the runs cheap. partition.test.ts and suspend.test.ts use the real one. */
+const outageMsMax = 30_000
+
+/** Starts a fleet with one node for each letter. */
+function fleetOf(names: string, seed: number): SimFleet {
+  return runningFleet([...names], { seed, settings: { outageMsMax } })
+}
+
+/** Starts the nodes that only `after` has, and then removes those that only `before` has. */
+function change(fleet: SimFleet, before: string, after: string): void {
+  for (const name of after) if (!before.includes(name)) fleet.start(name, { seeds: fleet.up.map(({ url }) => url) })
+  fleet.run(2_000)
+  for (const process of [...before].filter((name) => !after.includes(name)).map((name) => fleet.process(name))) {
+    process.perform(process.membership.departed(process.clock.now()))
+    process.kill()
+  }
+}
+
+/** Heals all links, and returns the names of the nodes that have dropped their entries when the fleet has merged. */
+function droppedAfterHealing(fleet: SimFleet): string {
+  fleet.heal()
+  const hasMerged = () => fleet.agreed(fleet.up.map(({ name }) => name))
+  const dropped = () => fleet.up.flatMap((node) => (node.happened('drop-entries').length > 0 ? node.name : [])).sort()
+  if (fleet.msUntil(hasMerged, 60_000) === undefined) return 'the fleet does not merge'
+  const atMerge = dropped().join('')
+  fleet.run(outageMsMax / 2 + 2_000)
+  return dropped().join('') === atMerge ? atMerge : `${atMerge}, and later ${dropped().join('')}`
+}
+
+/** Each row has the sides, as `before>after` if they change. The first side keeps its entries. */
+const rows = [
+  ['bc a', 'ab c'],
+  ['bc>bcd a', 'bc>abc d'],
+  ['bc>bcde a', 'ab>abde c'],
+  ['bc>de a', 'cd>ab e'],
+  ['cdef>cdefgh ab', 'abcd>abcdgh ef'],
+  ['b>bc a', 'a>ac b'],
+  ['cd>cdef ab', 'ab>abef cd'],
+  // The smaller side grows or is replaced, the larger one is overtaken or shrinks, and a newcomer breaks a tie.
+  ['bcd e>ae', 'abc d>ef'],
+  ['c>cde ab', 'de abc>a'],
+  ['d>ad bc', 'ab c>cd'],
+  ['a b c', 'efg ab cd'],
+].flat()
+
+test('only the largest side keeps its entries, whichever nodes meet first', async (t) => {
+  for (const row of sampledCases(rows)) {
+    underSeeds(t, 1, (seed, say) => {
+      const sides = row.split(' ').map((side) => side.split('>'))
+      const [before, after] = [sides.map((side) => side[0] as string), sides.map((side) => side.at(-1) as string)]
+      const fleet = fleetOf(before.join(''), seed)
+      for (const [at, side] of sides.entries()) fleet.cut([...side.join('')], [...sides.slice(0, at).flat().join('')])
+      fleet.run(20_000)
+      for (const [at, names] of before.entries()) change(fleet, names, after[at] as string)
+      fleet.run(outageMsMax + fleet.draw([0, 5_000]))
+      const [first, second] = after.map((names) => {
+        const nodes = fleet.up.filter(({ name }) => names.includes(name))
+        return nodes.at(seed % 2 === 1 ? -1 : Math.floor(fleet.draw([0, nodes.length])))
+      })
+      fleet.cuts.delete(`${first?.url}>${second?.url}`)
+      fleet.cuts.delete(`${second?.url}>${first?.url}`)
+      if (seed % 4 !== 0) fleet.msUntil(() => first?.status(second?.name ?? '') === 'alive', 11_000)
+      t.equal(droppedAfterHealing(fleet), [...after.slice(1).join('')].sort().join(''), say(row))
+    })
+  }
+})
+
+test('a node whose clocks have stopped drops its entries, even if another member had died before', async (t) => {
+  underSeeds(t, 1, (seed, say) => {
+    for (const [paused, before, after, deadMs] of [
+      ['a', 'bc', 'bc', 45_000],
+      ['d', 'bc', 'abc', 45_000],
+      ['a', 'b', 'b', 45_000],
+      ['a', 'bc', 'de', 130_000],
+    ] as const) {
+      const fleet = fleetOf(`${paused}${before}z`, seed)
+      fleet.process('z').kill()
+      fleet.run(deadMs)
+      fleet.process(paused).suspend('nothing')
+      fleet.run(15_000)
+      change(fleet, before, after)
+      fleet.run(outageMsMax)
+      fleet.process(paused).resume()
+      t.equal(droppedAfterHealing(fleet), paused, say(`${paused} returns to ${after}`))
+    }
+  })
+})
+
+test('the smaller side drops its entries beside peers that describe no side', async (t) => {
+  underSeeds(t, 1, (seed, say) => {
+    for (const old of ['cde', 'ab', 'ac']) {
+      const fleet = fleetOf('abcde', seed)
+      for (const name of old) fleet.process(name).hasOldMessages = true
+      fleet.cut([...'ab'], [...'cde'])
+      fleet.run(outageMsMax + 20_000)
+      t.equal(droppedAfterHealing(fleet), 'ab', say(`${old} are old`))
+    }
+  })
+})
+
+test('a short partition costs no entries, even if it ends together with a long one', async (t) => {
+  underSeeds(t, 1, (seed, say) => {
+    const fleet = fleetOf('abcd', seed)
+    fleet.cut(['a'], [...'bcd'])
+    fleet.run(outageMsMax + 10_000)
+    fleet.cut(['b'], [...'cd'])
+    fleet.run(12_000)
+    t.equal(droppedAfterHealing(fleet), 'a', say('only a drops'))
+  })
+})
+
+test('a node that was replaced under its own name costs the fleet no entries when it returns', async (t) => {
+  underSeeds(t, 1, (seed, say) => {
+    const fleet = fleetOf('abc', seed)
+    fleet.cut(['a'], ['b', 'c', 'new'])
+    fleet.run(15_000)
+    fleet.start('a', { url: urlOf('new'), seeds: [urlOf('b')] })
+    fleet.run(outageMsMax + 10_000)
+    fleet.heal()
+    fleet.run(15_000)
+    t.strictSame(
+      fleet.up.map((node) => [node.url, node.happened('drop-entries')]),
+      ['b', 'c', 'new'].map((host) => [urlOf(host), []]),
+      say('the former process exits'),
+    )
+  })
+})
