@@ -347,6 +347,20 @@ test('one unreached node reports ready at a time, until it enters the ring or en
   fleet.process('a').loseHost()
   fleet.run(20_000)
   t.strictSame(readyOffRing(fleet), ['b'])
+  const offRingMs = fleet.process('b').membership.brokenLinks[0]?.readyOffRingMs
+  t.ok(offRingMs !== undefined && offRingMs < 40_000, 'the wait for the turn does not count as time off the ring')
+})
+
+test('the turn to report ready concerns only unreached nodes', async (t) => {
+  const fleet = runningFleet(three, { seed: 1 })
+  startUnreached(fleet, 'a')
+  fleet.firewalls.add(`${urlOf('b')}>${urlOf('node-3')}`)
+  const { membership } = fleet.start('b', { seeds: [urlOf('node-1')] })
+  fleet.run(31_000)
+  t.match(membership.obstacle, /b cannot reach node-3/)
+  t.notMatch(membership.obstacle, /unreachable too/)
+  const healthy = fleet.start('c', { seeds: [urlOf('node-1')] })
+  t.ok(fleet.msUntil(() => isAlive(healthy), 1_000))
 })
 
 test('beside members of version 0.6.0, every unreached node reports ready', async (t) => {

@@ -88,7 +88,8 @@ export class Admission {
   /** The other waiting node because of which this one may not report ready. Only later messages end its turn. */
   get turnHolder(): string | undefined {
     const turn = this.#otherTurn
-    if (turn === undefined || this.#core.lifecycle.isReadyUnreached) return undefined
+    const { lifecycle, self } = this.#core
+    if (turn === undefined || lifecycle.isReadyUnreached || lifecycle.keptOutBy?.to !== self.name) return undefined
     return this.#contactAt - turn.at < turnLifetimeMs ? turn.name : undefined
   }
 
@@ -230,7 +231,7 @@ export class Admission {
     if (lifecycle.isReadyUnreached || link.to !== core.self.name || core.uptimeMs < readyAfterMs) return
     if (this.turnHolder !== undefined) return
     core.log('warn', 'reporting ready although this node is not reachable; it only forwards commands until it is')
-    lifecycle.reportReadyUnreached()
+    lifecycle.reportReadyUnreached(readyAfterMs)
   }
 
   #admit(): void {

@@ -37,7 +37,8 @@ type LifecycleState =
       /** The phase from which the node goes on when it is admitted. */
       resumes: LifecyclePhase
       link: BrokenLink
-      readonly since: number
+      /** When the node withdrew, plus the time for which it has waited for its turn to report ready. */
+      since: number
       /** When the node's entries become outdated. It is infinite once they have been dropped. */
       outdatedAt: number
     }
@@ -228,8 +229,10 @@ export class Lifecycle {
     this.#announced = { ...(this.#announced ?? self), status: this.#hasEntered ? 'dead' : 'left' }
   }
 
-  reportReadyUnreached(): void {
-    assert(this.phase === 'withdrawn', 'only a node that has withdrawn is unreached')
+  /** Reports ready. At most `countedMs` of the wait so far count as time off the ring. */
+  reportReadyUnreached(countedMs: number): void {
+    assert(this.#state.phase === 'withdrawn', 'only a node that has withdrawn is unreached')
+    this.#state.since = Math.max(this.#state.since, this.#core.now - countedMs)
     this.#isReadyUnreached = true
     this.#core.effects.push({ type: 'ready-unreached' })
   }
