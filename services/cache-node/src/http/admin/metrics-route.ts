@@ -287,7 +287,7 @@ function addRisks(add: Add, { placement, rejectedFiles, gossip }: NodeStats): vo
     ...rejectedFiles.map((file): Sample => [1, { file }]),
   )
   add('ringhold_seeds_lost', 'gauge', "1 if none of this node's seeds leads to a member.", [
-    Number(gossip.lostSeeds.length > 0),
+    Number(Boolean(gossip.lostSeeds?.length)),
   ])
   // Prometheus rejects a repeated series.
   const links = new Map(gossip.brokenLinks.map(({ from, to, reason }) => [`${from} ${to}`, { from, to, reason }]))

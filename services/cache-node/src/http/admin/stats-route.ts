@@ -96,9 +96,11 @@ const GossipStats = Type.Object({
   deaths: count('Times that a member which this node considered alive was declared dead.'),
   refutations: count('Times that this node refuted a report that it was suspect or dead.'),
   brokenLinks: BrokenLinkList,
-  lostSeeds: Type.Array(Type.String(), {
-    description: "This node's seeds, if none of them has led to a member for 25 s. Normally empty.",
-  }),
+  lostSeeds: Type.Optional(
+    Type.Array(Type.String(), {
+      description: "This node's seeds, if none of them has led to a member for 25 s. Absent up to version 0.6.0.",
+    }),
+  ),
   stretch: Type.Integer({
     minimum: 1,
     description:
