@@ -95,11 +95,10 @@ export class NodeCore {
     return this.#membership?.view ?? emptyView
   }
 
-  /** Whether the node owns the ring tokens that it was assigned when it joined. Once read as true, it stays true. */
+  /** Whether the node owns the ring tokens that it was assigned when it joined. Later claims do not change it. */
   get hasClaimed(): boolean {
-    this.#hasClaimed ||=
-      this.rings.ring.members.some(({ name }) => name === this.#name) && this.engine.status.tokens.claiming === 0
-    return this.#hasClaimed
+    if (this.#hasClaimed) return true
+    return this.rings.ring.members.some(({ name }) => name === this.#name) && this.engine.status.tokens.claiming === 0
   }
 
   /** Whether the node answers commands without delay. While it is being filled or unreached, it forwards them. */
@@ -117,9 +116,10 @@ export class NodeCore {
     return this.#membership?.readiness(now + this.#options.clock.suspectedPauseMs) ?? 'joining'
   }
 
-  /** Writes off the dead members that this node has replaced, once all copies are back. */
+  /** Records the end of the first claims, and writes off the dead members that this node has replaced, once all copies are back. */
   tick(): void {
     const { engine, rings } = this
+    this.#hasClaimed = this.hasClaimed
     this.#membership?.writeOffs.addReplaced(() => {
       const hasEnoughNodes = rings.ring.members.length >= this.#options.engine.fleet.copies
       return hasEnoughNodes && this.isReplicated && !engine.isSyncing && engine.status.underReplicatedTokens === 0
@@ -128,6 +128,8 @@ export class NodeCore {
 
   toReplication(effect: EffectOnReplication, moment: Moment): ReplicationEffect[] {
     const { engine, rings, view } = this
+    // The effect may start further claims.
+    this.#hasClaimed = this.hasClaimed
     switch (effect.type) {
       case 'view': {
         const before = rings.ring
