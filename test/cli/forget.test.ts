@@ -33,16 +33,15 @@ test('a forgotten member stays dead, and is not reported until it has returned a
   t.equal((await cli(third, 'members')).code, 4)
 })
 
-test('a dump warns of a dead member only until it is written off', async (t) => {
-  const first = await addNode(t, [], 'n1', { copies: 1 })
-  const second = await addNode(t, [first], 'n2', { copies: 1 })
-  await agree([first, second])
-  await second.cut()
+test('a dump warns of dead owners until all are written off, and names only the others', async (t) => {
+  const [first, ...others] = (await startFleet(t, 3)) as [CacheNode, ...CacheNode[]]
+  await Promise.all(others.map((node) => node.cut()))
   await agree([first])
-  t.match((await cli(first, 'dump')).stderr, /only the dead nodes n2/)
   await cli(first, 'forget', 'n2')
+  t.match((await cli(first, 'dump')).stderr, /only the dead nodes n3 held/)
+  await cli(first, 'forget', 'n3')
   const { code, stderr } = await cli(first, 'dump')
-  t.strictSame([code, stderr.includes('n2')], [0, false])
+  t.strictSame([code, stderr.includes('dead')], [0, false])
 })
 
 test('a member whose address another one has taken is written off once all copies are back', async (t) => {

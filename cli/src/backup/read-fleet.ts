@@ -98,12 +98,11 @@ class FleetReader<Entry extends Value> {
       start = end
     }
     const failed = [...this.#watch.failed]
-    const dead = members.filter(
-      ({ name, status, isWrittenOff }) => status === 'dead' && !isWrittenOff && !failed.includes(name),
-    )
-    const names = dead.map(({ name }) => name).join(', ')
+    const dead = members.filter(({ name, status }) => status === 'dead' && !failed.includes(name))
+    // A member that is written off is not named, but it may have held the other copy.
+    const names = dead.flatMap(({ name, isWrittenOff }) => (isWrittenOff ? [] : name)).join(', ')
     return [
-      ...(dead.length < copies ? [] : [`entries that only the dead nodes ${names} held are not included`]),
+      ...(dead.length < copies || !names ? [] : [`entries that only the dead nodes ${names} held are not included`]),
       ...(failed.length === 0
         ? []
         : [`${failed.join(', ')} failed meanwhile, so replicas supplied some of the entries`]),
