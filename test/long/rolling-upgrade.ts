@@ -114,8 +114,6 @@ export async function checkUpgrade(t: Test, fleet: RollingFleet, upgrade: Upgrad
   await cache.invalidate(oldCaller, indexes.slice(-400, -200).map(rowTagOf))
   for (let at = 0; at < entries.length; at += batchSize) await clients[0]?.setMany(entries.slice(at, at + batchSize))
 
-  // A node of the previous version that leaves may not answer a forwarded write, whose outcome is then unknown.
-  const faults = (): string[] => findings.examples.filter((example) => !example.startsWith('retryable:'))
   const pacer = new Pacer([
     ...callers.flatMap((caller) => activitiesOf(cache, caller, 1 / callers.length)),
     ...redisCallers.flatMap((caller) => redisActivitiesOf(cache, caller, 1 / redisCallers.length)),
@@ -135,7 +133,7 @@ export async function checkUpgrade(t: Test, fleet: RollingFleet, upgrade: Upgrad
     const { hits } = findings
     for (const caller of callers) await cache.get(caller, cache.keys())
     await cache.scan(random.pick(callers), 'key:')
-    t.strictSame(faults(), [], `no call has failed, and no reply was wrong, ${stage}`)
+    t.strictSame(findings.examples, [], `no call has failed, and no reply was wrong, ${stage}`)
     t.ok(findings.hits - hits > keyCount / 2, 'the reads found values to check')
   }
   const replace = (index: number) => fleet.replace(index, { env: { ...env, ...upgradedEnv } })
@@ -169,9 +167,7 @@ export async function checkUpgrade(t: Test, fleet: RollingFleet, upgrade: Upgrad
     await Promise.all([pacer.stop(), ...applications.map((application) => application.stop())])
   }
   for (const { faults, calls } of applications) t.strictSame(faults, [], `an application has made ${calls} calls`)
-  t.strictSame(faults(), [], `${JSON.stringify(Object.fromEntries(pacer.completed))} were completed`)
-  const { retryableReplies } = findings
-  t.ok(retryableReplies < findings.redisKeys / 200, `few Redis calls got a retryable error: ${retryableReplies}`)
+  t.strictSame(findings.examples, [], `${JSON.stringify(Object.fromEntries(pacer.completed))} were completed`)
   t.strictSame(await ledger.audit(), [], `each Redis write counts once; ${findings.unknownOutcomes} calls got no reply`)
   for (const [version, client] of Object.entries(released))
     await checkLoads(t, `over POST, with the ${version} client`, [byPost, client])

@@ -88,14 +88,18 @@ for (const size of [2, 3, 5]) {
     checkRestarts(t, { size, orders, seedsOf: (urls, index) => urls.slice(0, Math.min(index, 1)) }),
   )
 
-  test(`${size} nodes with one seed survive an upgrade that takes the seed last`, { timeout }, async (t) =>
-    checkRestarts(t, {
-      size,
-      orders: ['backward'],
-      seedsOf: firstNode,
-      program: await releasedNode(releases.previous),
-    }),
-  )
+  for (const [place, order] of [
+    ['first', 'forward'],
+    ['last', 'backward'],
+  ] as const)
+    test(`${size} nodes with one seed survive an upgrade that takes the seed ${place}`, { timeout }, async (t) =>
+      checkRestarts(t, {
+        size,
+        orders: [order],
+        seedsOf: firstNode,
+        program: await releasedNode(releases.previous),
+      }),
+    )
 }
 
 for (const size of [2, 3]) {
