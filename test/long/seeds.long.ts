@@ -22,6 +22,20 @@ interface Layout {
   readonly program?: string
 }
 
+async function untilReady(url: string): Promise<void> {
+  const isReady = async () => (await fetch(`${url}/readyz`, { method: 'HEAD' })).ok
+  await until(isReady, `${url} is ready`, { everyMs: 50, withinMs: 30_000 + patienceMs })
+}
+
+/** Waits until each of these nodes has all of them on its ring. */
+async function untilOneFleet(urls: readonly string[]): Promise<void> {
+  const seesAll = async (url: string) => {
+    const { members } = (await (await fetch(`${url}/v1/topology`)).json()) as { members: { status: string }[] }
+    return members.filter(({ status }) => status === 'alive').length === urls.length
+  }
+  await until(async () => (await Promise.all(urls.map(seesAll))).every(Boolean), 'one fleet', { everyMs: 100 })
+}
+
 async function checkRestarts(t: Test, { size, seedsOf, orders, publishesLate, program }: Layout): Promise<void> {
   const ports = await freePorts(2 * size)
   const indexes = Array.from({ length: size }, (_, index) => index)
@@ -39,20 +53,13 @@ async function checkRestarts(t: Test, { size, seedsOf, orders, publishesLate, pr
     }
     relays?.[index]?.point('closed')
     const node = startProcess(t, { env, ...(program && { program }) })
-    const isReady = async () => (await fetch(`${clientUrls[index]}/readyz`, { method: 'HEAD' })).ok
-    await until(isReady, `node ${index + 1} is ready`, { everyMs: 50, withinMs: 30_000 + patienceMs })
+    await untilReady(clientUrls[index] as string)
     relays?.[index]?.point(peerUrls[index] as string)
     return node
   }
-  const seesAll = async (url: string) => {
-    const { members } = (await (await fetch(`${url}/v1/topology`)).json()) as { members: { status: string }[] }
-    return members.filter(({ status }) => status === 'alive').length === size
-  }
-  const oneFleet = () =>
-    until(async () => (await Promise.all(clientUrls.map(seesAll))).every(Boolean), 'one fleet', { everyMs: 100 })
 
   const nodes = await Promise.all(indexes.map((index) => start(index, program)))
-  await oneFleet()
+  await untilOneFleet(clientUrls)
   await using client = await Ringhold.connect({ nodes: clientUrls, timeoutMs: 30_000 })
   await client.setMany(entries)
   const application = new Application(client, 'application', entries)
@@ -66,7 +73,7 @@ async function checkRestarts(t: Test, { size, seedsOf, orders, publishesLate, pr
       deleted.push(...keys)
       nodes[index] = await start(index)
     }
-    await oneFleet()
+    await untilOneFleet(clientUrls)
   } finally {
     await application.stop()
   }
@@ -108,4 +115,36 @@ for (const size of [2, 3]) {
     { timeout },
     (t) => checkRestarts(t, { size, orders: ['backward'], seedsOf: (urls) => urls, publishesLate: true }),
   )
+}
+
+for (const version of ['this', 'the previous']) {
+  test(`3 nodes that are reachable only once ready join a fleet of ${version} version together`, {
+    timeout,
+  }, async (t) => {
+    const program = version === 'this' ? undefined : await releasedNode(releases.previous)
+    const ports = await freePorts(10)
+    const urls = ports.map((port) => `http://127.0.0.1:${port}`)
+    const start = async (index: number, isLate: boolean): Promise<void> => {
+      const peerUrl = urls[5 + index] as string
+      const relay = isLate ? await startRelay(t) : undefined
+      const env = {
+        RINGHOLD_NAME: `node-${index + 1}`,
+        RINGHOLD_PORT: `${ports[index]}`,
+        RINGHOLD_PEER_PORT: `${ports[5 + index]}`,
+        RINGHOLD_PEER_URL: relay?.url ?? peerUrl,
+        RINGHOLD_SEEDS: `${urls[5]}`,
+      }
+      relay?.point('closed')
+      startProcess(t, { env, ...(program && !isLate && { program }) })
+      await untilReady(urls[index] as string)
+      relay?.point(peerUrl)
+    }
+    for (const index of [0, 1]) await start(index, false)
+    await using client = await Ringhold.connect({ nodes: urls.slice(0, 2), timeoutMs: 30_000 })
+    await client.setMany(entries)
+    await Promise.all([2, 3, 4].map((index) => start(index, true)))
+    await untilOneFleet(urls.slice(0, 5))
+    const values = await client.getMany(entries.map(([key]) => key))
+    t.equal(values.filter((value, at) => value !== at).length, 0, 'no entry is lost')
+  })
 }
