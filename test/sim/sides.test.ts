@@ -22,6 +22,25 @@ function change(fleet: SimFleet, before: string, after: string): void {
   }
 }
 
+/** Heals the link between two nodes, and waits until the first one lists the second as alive. */
+function meet(fleet: SimFleet, first: string, second: string): void {
+  fleet.cuts.delete(`${urlOf(first)}>${urlOf(second)}`)
+  fleet.cuts.delete(`${urlOf(second)}>${urlOf(first)}`)
+  fleet.msUntil(() => fleet.process(first).status(second) === 'alive', 11_000)
+}
+
+/** Starts the fleet of a row, and keeps its sides apart for too long. Returns the names that each side has then. */
+function partitioned(row: string, seed: number): { fleet: SimFleet; after: string[] } {
+  const sides = row.split(' ').map((side) => side.split('>'))
+  const [before, after] = [sides.map((side) => side[0] as string), sides.map((side) => side.at(-1) as string)]
+  const fleet = fleetOf(before.join(''), seed)
+  for (const [at, side] of sides.entries()) fleet.cut([...side.join('')], [...sides.slice(0, at).flat().join('')])
+  fleet.run(20_000)
+  for (const [at, names] of before.entries()) change(fleet, names, after[at] as string)
+  fleet.run(outageMsMax + fleet.draw([0, 5_000]))
+  return { fleet, after }
+}
+
 /** Heals all links, and returns the names of the nodes that have dropped their entries when the fleet has merged. */
 function droppedAfterHealing(fleet: SimFleet): string {
   fleet.heal()
@@ -52,20 +71,12 @@ const rows = [
 test('only the largest side keeps its entries, whichever nodes meet first', async (t) => {
   for (const row of sampledCases(rows)) {
     underSeeds(t, 1, (seed, say) => {
-      const sides = row.split(' ').map((side) => side.split('>'))
-      const [before, after] = [sides.map((side) => side[0] as string), sides.map((side) => side.at(-1) as string)]
-      const fleet = fleetOf(before.join(''), seed)
-      for (const [at, side] of sides.entries()) fleet.cut([...side.join('')], [...sides.slice(0, at).flat().join('')])
-      fleet.run(20_000)
-      for (const [at, names] of before.entries()) change(fleet, names, after[at] as string)
-      fleet.run(outageMsMax + fleet.draw([0, 5_000]))
+      const { fleet, after } = partitioned(row, seed)
       const [first, second] = after.map((names) => {
         const nodes = fleet.up.filter(({ name }) => names.includes(name))
-        return nodes.at(seed % 2 === 1 ? -1 : Math.floor(fleet.draw([0, nodes.length])))
+        return nodes.at(seed % 2 === 1 ? -1 : Math.floor(fleet.draw([0, nodes.length])))?.name
       })
-      fleet.cuts.delete(`${first?.url}>${second?.url}`)
-      fleet.cuts.delete(`${second?.url}>${first?.url}`)
-      if (seed % 4 !== 0) fleet.msUntil(() => first?.status(second?.name ?? '') === 'alive', 11_000)
+      if (seed % 4 !== 0) meet(fleet, first as string, second as string)
       t.equal(droppedAfterHealing(fleet), [...after.slice(1).join('')].sort().join(''), say(row))
     })
   }
@@ -129,5 +140,66 @@ test('a node that was replaced under its own name costs the fleet no entries whe
       ['b', 'c', 'new'].map((host) => [urlOf(host), []]),
       say('the former process exits'),
     )
+  })
+})
+
+test('a node that is restarting when the partition heals counts for its side', async (t) => {
+  underSeeds(t, 1, (seed, say) => {
+    for (const [phase, first] of [
+      ['stopped', 'b'],
+      ['filling', 'b'],
+      ['filling', 'c'],
+    ] as const) {
+      const { fleet } = partitioned('bc a', seed)
+      change(fleet, 'bc', 'b')
+      if (phase === 'filling') {
+        fleet.fillMs = [outageMsMax, outageMsMax]
+        change(fleet, 'b', 'bc')
+        fleet.run(outageMsMax / 2)
+      }
+      meet(fleet, first, 'a')
+      t.equal(droppedAfterHealing(fleet), 'a', say(`c is ${phase}, and ${first} meets a`))
+    }
+  })
+})
+
+test("a side does not count the other side's newcomer, of which an old node has told it", async (t) => {
+  underSeeds(t, 2, (seed, say) => {
+    const { fleet } = partitioned('cd>cde ab', seed)
+    fleet.process('b').hasOldMessages = true
+    meet(fleet, 'b', 'e')
+    t.match(droppedAfterHealing(fleet), /^ab?$/, say('the larger side keeps its entries'))
+  })
+})
+
+test('the smaller side drops its entries if the first contact goes to a node that has restarted', async (t) => {
+  underSeeds(t, 2, (seed, say) => {
+    const { fleet } = partitioned('bc>abc de', seed)
+    change(fleet, 'de', 'e')
+    change(fleet, 'e', 'de')
+    fleet.run(outageMsMax)
+    meet(fleet, 'd', 'a')
+    t.equal(droppedAfterHealing(fleet), 'de', say('d and e drop'))
+  })
+})
+
+test('the larger side keeps its entries if the sides have lost each other at different times', async (t) => {
+  underSeeds(t, 2, (seed, say) => {
+    const fleet = runningFleet([...'abcd'], { seed, settings: { outageMsMax: 120_000 } })
+    fleet.cut([...'abc'], [...'dx'])
+    fleet.routes.set(urlOf('d'), 'silent')
+    fleet.run(10_000)
+    fleet.heal()
+    fleet.run(70_000)
+    fleet.cut([...'abc'], [...'dx'])
+    fleet.routes.clear()
+    fleet.run(30_000)
+    fleet.start('x', { seeds: [urlOf('d')] })
+    fleet.run(120_000)
+    // The first message must be the newcomer's request.
+    fleet.firewalls.add(`${urlOf('a')}>${urlOf('x')}`)
+    meet(fleet, 'a', 'x')
+    fleet.firewalls.clear()
+    t.equal(droppedAfterHealing(fleet), 'dx', say('d and x drop'))
   })
 })

@@ -322,6 +322,7 @@ export class Membership {
       this.#lifecycle.tick()
       core.falseDeaths.tick()
       core.partition.tick()
+      core.sides.tick()
       this.#aloneWarning.tick(this.#seeds.urls)
       this.#unreachedWarning.tick()
       if (core.memberList.forget(now).length > 0) this.#noteView()

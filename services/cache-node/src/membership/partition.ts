@@ -122,7 +122,7 @@ export class PartitionTracker {
 
   /** Compares a message with the member list. It must be called before the message is merged. */
   contacted(message: Gossip | Probe | Probed): Contact {
-    const { memberList, now } = this.#core
+    const { memberList, settings, now } = this.#core
     const { from } = message
     const contact = { isApart: !memberList.live.has(from.name), missedMs: 0, reportedMs: 0, selfReportedMs: 0 }
     const runs = ({ name, status }: Member): void => {
@@ -139,9 +139,11 @@ export class PartitionTracker {
         if (known === memberList.self) contact.selfReportedMs = Math.max(contact.selfReportedMs, ageMs)
       }
     }
-    for (const [name, incarnation] of gossip?.heartbeats ?? []) {
+    for (const [name, incarnation, count] of gossip?.heartbeats ?? []) {
       const known = memberList.get(name)
-      if (known?.incarnation === incarnation) runs(known)
+      // A process that is as old as its death has only raised its incarnation. Gossip rounds may run a quarter late.
+      const hasOutlived = known?.status === 'dead' && 1.25 * count * settings.gossipIntervalMs > this.goneMs(name)
+      if (known?.incarnation === incarnation || (hasOutlived && incarnation > known.incarnation)) runs(known)
     }
     this.#noteMissed(contact.missedMs)
     if (this.#hasJumped(message) || this.#isUnexplained(from, contact.selfReportedMs)) this.#skippedAt = now

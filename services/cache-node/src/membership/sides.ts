@@ -10,10 +10,11 @@
  * The verdict thus travels with the first records from the other side, and the merging member lists cannot change it.
  * Peers up to version 0.6.0 describe no side, so their side is estimated from the members that were lost together.
  */
-import type { Member } from '@ringhold/sdk/membership'
+import { isGone, type Member } from '@ringhold/sdk/membership'
 import { isOnRing } from '@ringhold/sdk/protocol'
+import type { MembershipCore } from './core.ts'
 import type { Gossip, Probe, Probed, Side } from './messages/message.ts'
-import { healingWindowMs, type PartitionContext, type PartitionTracker } from './partition.ts'
+import { healingWindowMs } from './partition.ts'
 
 interface Meeting {
   at: number
@@ -23,13 +24,15 @@ interface Meeting {
   estimate: Side | undefined
 }
 
-type SidesContext = PartitionContext & { readonly partition: PartitionTracker }
-
 export class Sides {
-  readonly #core: SidesContext
+  readonly #core: MembershipCore
   #lastMeeting: Meeting | undefined
+  /** When each name last counted for this side. A member of the ring keeps counting while it restarts. */
+  readonly #countedAt = new Map<string, number>()
+  /** The members that have just arrived from another side, which the member list no longer tells from its own. */
+  readonly #arrivals = new Map<string, { readonly at: number; readonly goneMs: number }>()
 
-  constructor(core: SidesContext) {
+  constructor(core: MembershipCore) {
     this.#core = core
   }
 
@@ -41,6 +44,15 @@ export class Sides {
     return partition.oldestDeathMs >= partition.longMs ? this.#ownSide() : undefined
   }
 
+  tick(): void {
+    const { memberList, partition, lifecycle, now } = this.#core
+    if (lifecycle.phase === 'filling') this.#countedAt.set(memberList.self.name, now)
+    for (const { name, status } of partition.oldestDeathMs > 0 ? memberList.view.values() : [])
+      if (isOnRing(status) || (!isGone(status) && this.#countedAt.has(name))) this.#countedAt.set(name, now)
+    for (const [name, at] of this.#countedAt) if (now - at > this.#windowMs) this.#countedAt.delete(name)
+    for (const [name, { at }] of this.#arrivals) if (now - at > this.#windowMs / 2) this.#arrivals.delete(name)
+  }
+
   /** Handles a message before it is merged. If this node must drop its entries, it returns the time spent apart. */
   received(message: Gossip | Probe | Probed): number | undefined {
     const { partition, settings, now } = this.#core
@@ -48,15 +60,16 @@ export class Sides {
     const { isApart, missedMs, reportedMs, selfReportedMs } = partition.contacted(message)
     const shownMs = Math.max(missedMs, reportedMs)
     const isLong = shownMs >= partition.longMs
+    if (isLong || side?.met || !(side || isApart)) this.#noteArrivals(message)
     if (!isLong && !side?.met) return undefined
     // A sender that has not missed this side was paused, and still counts it as its own.
     const other = side?.met || (isApart && reportedMs >= partition.longMs) ? side : undefined
     const own = this.#meeting?.largest ?? this.#ownSide()
     const order = other ? compareSides(other, own) : -1
-    if (side && !isApart && order < 0) return undefined
+    if (side && !isApart && order < 0 && !(side.met && missedMs >= partition.longMs)) return undefined
 
-    const { oldestDeathMs } = partition
-    const apartMs = shownMs || Math.min(side?.met?.apartMs ?? 0, oldestDeathMs)
+    const oldestDeathMs = Math.max(partition.oldestDeathMs, this.#arrivals.get(other?.name ?? '')?.goneMs ?? 0)
+    const apartMs = isLong ? shownMs : Math.min(side?.met?.apartMs ?? 0, oldestDeathMs)
     // The time in transit is added, so that nodes cannot prolong a meeting by repeating it to each other.
     const ageMs = side?.met && !(isApart && isLong) ? side.met.ageMs + settings.probeTimeoutMs : 0
     const meeting = this.#meeting ?? { at: now - ageMs, apartMs, largest: own, estimate: this.#estimate(apartMs) }
@@ -67,12 +80,23 @@ export class Sides {
 
     // A late repetition may name a member that has restarted since, and therefore looks foreign.
     const isCurrent = ageMs < this.#windowMs / 2 || (isApart && isOnRing(message.from.status))
+    const isNew = order > 0 && other?.instance !== own.instance
     const isSmaller = other
-      ? order > 0 && this.#isForeign(other, selfReportedMs) && oldestDeathMs >= partition.longMs && isCurrent
+      ? isNew && this.#isForeign(other, selfReportedMs) && oldestDeathMs >= partition.longMs && isCurrent
       : !side && selfReportedMs >= partition.longMs && meeting.estimate && compareSides(meeting.estimate, own) > 0
     if (!isSmaller || apartMs < settings.outageMsMax) return undefined
     meeting.estimate = undefined
+    this.#arrivals.clear()
     return apartMs
+  }
+
+  /** Records the members that appear on the ring without having joined this side. */
+  #noteArrivals(message: Gossip | Probe | Probed): void {
+    const { memberList, partition, now } = this.#core
+    for (const { member } of [{ member: message.from }, ...(message.type === 'gossip' ? message.rumours : [])]) {
+      const goneMs = memberList.get(member.name) ? partition.goneMs(member.name) : partition.oldestDeathMs
+      if (isOnRing(member.status) && goneMs >= partition.longMs) this.#arrivals.set(member.name, { at: now, goneMs })
+    }
   }
 
   /** How long a meeting lasts. It ends before another partition can have become long. */
@@ -88,11 +112,12 @@ export class Sides {
   /** Returns this node's ring. Its size is 0 if the node has not seen a long partition, so that it outweighs no side. */
   #ownSide(): Side {
     const { memberList, partition } = this.#core
-    const { name, instance } = memberList.self
-    const counts = partition.oldestDeathMs >= partition.longMs && !partition.hasSlept
-    const ring = [...memberList.view.values()].filter(({ status }) => isOnRing(status))
+    const none = { size: 0, name: memberList.self.name, instance: memberList.self.instance }
+    if (partition.oldestDeathMs < partition.longMs || partition.hasSlept) return none
     // Members that have only just died still count, so that a brief second partition does not split this side.
-    return sideOf(counts ? [...ring, ...partition.lostAbout(0, this.#windowMs)] : []) ?? { size: 0, name, instance }
+    const lost = new Set(partition.lostAbout(0, this.#windowMs))
+    const counts = (each: Member) => isOnRing(each.status) || this.#countedAt.has(each.name) || lost.has(each)
+    return sideOf([...memberList.view.values()].filter(counts).filter(({ name }) => !this.#arrivals.has(name))) ?? none
   }
 
   #estimate(apartMs: number): Side | undefined {
@@ -104,7 +129,8 @@ export class Sides {
   #isForeign({ size, name, instance }: Side, selfReportedMs: number): boolean {
     const { memberList, partition, settings } = this.#core
     const goneMsMin = selfReportedMs >= settings.outageMsMax ? partition.longMs : settings.outageMsMax
-    return size > 0 && (memberList.get(name)?.instance !== instance || partition.goneMs(name) >= goneMsMin)
+    const goneMs = this.#arrivals.get(name)?.goneMs ?? partition.goneMs(name)
+    return size > 0 && (memberList.get(name)?.instance !== instance || goneMs >= goneMsMin)
   }
 }
 
