@@ -64,10 +64,7 @@ export class PartitionTracker {
   #pause: Span | undefined
   /** When a message last showed that the fleet has run on for a long time while this node did not. */
   #skippedAt = Number.NEGATIVE_INFINITY
-  /**
-   * When this node last resumed from a pause, on the clock that excludes pauses. If peers report an outage of this node
-   * soon afterwards, the report is attributed to that pause.
-   */
+  /** When the last pause ended, on the clock that excludes pauses. It explains outages reported soon afterwards. */
   #wokeAwake = Number.NEGATIVE_INFINITY
   /**
    * Set when this node's machine may have been suspended. `ms` is the possible length of the suspend. `reportedMs` is
@@ -213,9 +210,7 @@ export class PartitionTracker {
     this.#declaredDeadAt = this.#core.now
   }
 
-  /**
-   * An estimate of how long this node was cut off from the fleet, or undefined if it was not declared dead recently.
-   */
+  /** An estimate of how long this node was cut off, or undefined if it was not declared dead recently. */
   get outage(): Outage | undefined {
     const { now, settings } = this.#core
     if (this.#declaredDeadAt === undefined || now - this.#declaredDeadAt > healingWindowMs) return undefined
@@ -236,10 +231,7 @@ export class PartitionTracker {
       if (memberList.get(name)?.status !== 'dead') this.#markedDeadAt.delete(name)
   }
 
-  /**
-   * Returns true if this node itself noticed the outage that its peers report. That is the case if the node recently
-   * resumed from a pause, or if it had some peers marked dead during the outage.
-   */
+  /** Returns true if this node itself noticed a reported outage, as a recent pause or as the death of some peers. */
   #noticedOutage(reportedMs: number): boolean {
     if (this.#core.awake - this.#wokeAwake <= healingWindowMs) return true
     return !this.hasSlept && Math.max(this.oldestDeathMs, this.#recentMs(this.#missed)) >= reportedMs / 2
