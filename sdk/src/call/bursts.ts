@@ -15,6 +15,9 @@ import type { Runtime } from '../time/timers.ts'
 /** A job is a burst from this many calls or bytes. They are also the units in which unfinished work is measured. */
 export const burstCallsMin = 1_000
 export const burstBytesMin = 4_194_304
+/** A job with fewer calls and bytes cannot explain a timeout by its own size, so its answers restart none. */
+const slowJobCallsMin = 250
+const slowJobBytesMin = 1_048_576
 /** The client is overloaded once its unfinished work has reached a new peak in more than this many periods. */
 export const growthPeriodsMax = 5
 const growthPeriodMs = 200
@@ -36,6 +39,10 @@ export class Job {
   /** For a multi-key call, the job of its event-loop iteration. */
   readonly parent: Job | undefined
   isBurst = false
+  /** The calls that have started, the bytes of their values, and the bytes that they have read. */
+  calls = 0
+  bytes = 0
+  #readBytes = 0
   inFlight = 0
   inFlightBytes = 0
   /** The progress of the bursts behind which this job has started, or undefined if the client was overloaded. */
@@ -56,16 +63,18 @@ export class Job {
     this.inFlightBytes -= bytes
   }
 
-  answered(atMs: number): void {
+  answered(atMs: number, readBytes = 0): void {
+    this.#readBytes += readBytes
     this.progress.atMs = atMs
-    this.parent?.answered(atMs)
+    this.parent?.answered(atMs, readBytes)
   }
 
   /** Returns the latest answer that restarts a call's timeout. An explicit timeout restarts only within a multi-key call. */
   restartMs(hasDefaultTimeout: boolean | undefined): number {
     if (this.parent !== undefined) return Math.max(this.progress.atMs, this.parent.restartMs(hasDefaultTimeout))
     if (!hasDefaultTimeout || this.#ahead === undefined) return Number.NEGATIVE_INFINITY
-    return Math.max(this.progress.atMs, this.burstsMs)
+    const isSmall = this.calls < slowJobCallsMin && this.bytes + this.#readBytes < slowJobBytesMin
+    return isSmall ? this.burstsMs : Math.max(this.progress.atMs, this.burstsMs)
   }
 
   /** The latest answer within a burst that this job is, or has started behind. */
@@ -87,10 +96,8 @@ export interface BurstsOptions {
 export class Bursts {
   readonly #options: BurstsOptions
   #state: 'calm' | 'bursting' | 'overloaded' = 'calm'
-  /** The job of this event-loop iteration, its size, and the unfinished work before it. */
+  /** The job of this event-loop iteration, and the unfinished work before it. */
   #job: Job | undefined
-  #calls = 0
-  #bytes = 0
   #workBefore = 0
   /** The recent bursts. Jobs share this array, so it is replaced instead of changed. */
   #ahead: readonly Progress[] = []
@@ -116,8 +123,8 @@ export class Bursts {
   /** Adds a call to the job of this event-loop iteration, and returns that. */
   count(bytes: number): Job {
     const { job } = this
-    this.#bytes += bytes
-    const isLarge = ++this.#calls >= burstCallsMin || this.#bytes >= burstBytesMin
+    job.bytes += bytes
+    const isLarge = ++job.calls >= burstCallsMin || job.bytes >= burstBytesMin
     if (isLarge && !job.isBurst && this.#state !== 'overloaded') this.#beginBurst(job)
     return job
   }
@@ -136,7 +143,6 @@ export class Bursts {
 
   #beginJob(): Job {
     const { runtime } = this.#options
-    this.#calls = this.#bytes = 0
     this.#workBefore = this.#work
     const hasFallen = this.#state !== 'calm' && this.#workBefore < this.#usualWork + 1
     if (hasFallen && runtime.now() - this.#refusedMs >= recoveryMs) this.#state = 'calm'

@@ -11,6 +11,7 @@ import {
   type Command,
   type Outcome,
   type OutcomeOf,
+  ReceivedHit,
   RingholdError,
   sentBytesOf,
   violated,
@@ -313,18 +314,18 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
     scheduler.ended(this, outcome)
     if (wasBatched) this.#batch?.memberEnded()
     else if (this.queue !== undefined) scheduler.advance(this, answeredBy)
-    this.#leaveLimit(wasBatched && outcome ? this.parts.fleet.coordinatorAt(this.#token) : answeredBy)
+    this.#leaveLimit(wasBatched && outcome ? this.parts.fleet.coordinatorAt(this.#token) : answeredBy, outcome)
     if (this.#onAbort !== undefined) offAbort(this.settings.signal as AbortSignal, this.#onAbort)
     return true
   }
 
-  #leaveLimit(answeredBy: Endpoint | undefined): void {
+  #leaveLimit(answeredBy: Endpoint | undefined, outcome: Outcome | undefined): void {
     const { inFlight, deadlines, backlog } = this.parts
     inFlight.leave(this.bytes)
     this.#job?.leave(this.bytes)
     if (answeredBy !== undefined) {
       answeredBy.answeredMs = deadlines.tickedMs
-      this.#job?.answered(deadlines.tickedMs)
+      this.#job?.answered(deadlines.tickedMs, outcome instanceof ReceivedHit ? outcome.end - outcome.at : 0)
     }
     if (!backlog.isEmpty) backlog.ended(this, answeredBy !== undefined)
   }

@@ -133,3 +133,15 @@ test('an update with a slow function gets no quick one refused', async (t) => {
   t.strictSame(failed(await run.time.until(offer(run, 150, 20, () => run.client.update('key', () => 1)))), [])
   await slow
 })
+
+test('the answers to a small job do not extend its timeouts', async (t) => {
+  const { time, client, node } = await slowNode(1_500)
+  node.stuckKey = 'stuck'
+  const calls = await time.until(
+    Promise.all(['stuck', 'slow', 'stuck'].map((key) => timed(time, () => client.get(key)))),
+  )
+  t.strictSame(
+    failed(calls).map(({ tookMs }) => tookMs <= 2_010),
+    [true, true],
+  )
+})
