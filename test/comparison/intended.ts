@@ -25,14 +25,35 @@ export const intended: readonly Intended[] = [
   },
   {
     name: 'reads beside a waiting invalidation',
-    reason: 'They are served instead of failing open, so their values are transferred.',
+    reason: 'They are served instead of failing open, so their values are transferred, and forwarded after a gap.',
     covers: ({ fault, failOpen, program }, figure) =>
-      program === 'web page' && failOpen && fault !== 'no fault' && figure === 'client-1: bytes',
+      program === 'web page' &&
+      failOpen &&
+      fault !== 'no fault' &&
+      (figure === 'client-1: bytes' || (fault.includes('gap') && figure === 'nodes: bytes')),
   },
   {
     name: 'simulated nodes run the real leave',
     reason: 'Real nodes are unchanged. The simulator of 0.6.0 waits a fixed 200 ms instead, which shifts the restarts.',
     covers: ({ fault }, figure, { release, build }) =>
-      fault === 'rolling restart' && figure === 'nodes: bytes' && build <= 1.25 * release,
+      fault === 'rolling restart' &&
+      // The wait for a crashed client's lease ends when its coordinator restarts.
+      (/^after a crash: .* trips$/.test(figure) || (figure === 'nodes: bytes' && build <= 1.25 * release)),
+  },
+  {
+    name: 'updates behind others do not fail open',
+    reason: 'While the node answers, they reject instead of resolving with a value that was computed from nothing.',
+    covers: ({ program, failOpen, timeout }, figure, { release, build }) =>
+      program === 'busy key' &&
+      failOpen &&
+      timeout !== 'long' &&
+      /^update: (failed|unserved)$/.test(figure) &&
+      build <= 2 * release,
+  },
+  {
+    name: 'large jobs go on while replies arrive',
+    reason: 'Their writes are still retried through other nodes where they used to time out, so fewer fail.',
+    covers: ({ program, fault }, figure) =>
+      program === 'bulk job' && fault === 'frozen node' && figure === 'nodes: bytes',
   },
 ]
