@@ -25,20 +25,23 @@ export const intended: readonly Intended[] = [
   },
   {
     name: 'reads beside a waiting invalidation',
-    reason: 'They are served instead of failing open, so their values are transferred, and forwarded after a gap.',
+    reason:
+      'They are served instead of failing open, so their values are transferred, after a gap also through other nodes.',
     covers: ({ fault, failOpen, program }, figure) =>
       program === 'web page' &&
       failOpen &&
       fault !== 'no fault' &&
-      (figure === 'client-1: bytes' || (fault.includes('gap') && figure === 'nodes: bytes')),
+      (figure === 'client-1: bytes' ||
+        (fault.includes('gap') && ['nodes: bytes', 'clients: connections'].includes(figure))),
   },
   {
     name: 'simulated nodes run the real leave',
     reason: 'Real nodes are unchanged. The simulator of 0.6.0 waits a fixed 200 ms instead, which shifts the restarts.',
     covers: ({ fault }, figure, { release, build }) =>
       fault === 'rolling restart' &&
-      // The wait for a crashed client's lease ends when its coordinator restarts.
-      (/^after a crash: .* trips$/.test(figure) || (figure === 'nodes: bytes' && build <= 1.25 * release)),
+      // The wait for another client's lease ends when its coordinator restarts.
+      (/^after a crash: .* trips$/.test(figure) ||
+        (/^nodes: bytes|stampede: .* trips/.test(figure) && build <= 1.25 * release)),
   },
   {
     name: 'updates behind others do not fail open',
