@@ -43,7 +43,7 @@ import {
   touchCommand,
 } from './commands.ts'
 import type { Engine } from './engine.ts'
-import { checkWrittenKey, warnOfMistake, warnOfPatternKey } from './likely-mistakes.ts'
+import { checkWrittenKey, warnOfMistake } from './likely-mistakes.ts'
 import {
   clear,
   countOf,
@@ -192,8 +192,7 @@ export class Cache<Value = unknown> {
   delete(key: string, options: DeleteOptions = noOptions): Promise<boolean> {
     try {
       const settings = this.#settingsOf('delete', options)
-      const command = deleteCommand(this.#target, key, options)
-      return this.#write(command, settings, command.key.endsWith(':*') ? this.#patternDecoder : deleteDecoder)
+      return this.#write(deleteCommand(this.#target, key, options), settings, deleteDecoder)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -519,14 +518,6 @@ export class Cache<Value = unknown> {
     if (options === noOptions) return this.#settings
     this.#check(method, options)
     return givenSettings(options, this.#settings)
-  }
-
-  get #patternDecoder(): typeof deleteDecoder {
-    const read: typeof deleteDecoder.read = (outcome, command) => {
-      if (outcome.type === 'absent') warnOfPatternKey(this.#engine.events, command.key)
-      return deleteDecoder.read(outcome, command)
-    }
-    return { ...deleteDecoder, read }
   }
 
   get #listingContext(): ListingContext {

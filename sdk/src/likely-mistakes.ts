@@ -34,8 +34,3 @@ export function checkUpdated(events: Warner, before: unknown, after: unknown): v
       'The function of `update` replaced an object with a number, as `(list) => list.push(item)` does. Return the whole value.',
     )
 }
-
-export function warnOfPatternKey(events: Warner, key: string): void {
-  const text = `There is no key ${JSON.stringify(key.slice(-80))}, and \`delete\` takes no pattern. Use \`clear\` with a \`prefix\`.`
-  warnOfMistake(events, 'pattern for key', text)
-}

@@ -237,7 +237,6 @@ test('valid input that is almost never intended gets a warning', async (t) => {
   for (const slip of [
     () => Reflect.apply(client.set, client, ['a', 1, {}, 'XX']),
     () => client.set(`user:${{}}`, 1),
-    () => client.delete('user:*'),
     () =>
       client.getOrSet('none', async () => {
         await Promise.resolve(1)

@@ -86,3 +86,11 @@ await cart.set({ lamp: '1' })
 await users.memberSet('seen').add('ada', { keepHighest: 5 })
 await users.sortedSet('board', { descending: true }).set(new Map([['ada', 5]]), { only: 'higher' })
 typeOf((await users.limiter('api', { limit: 5, periodMs: 1_000 }).consume('ada')).remaining).is<number>(true)
+
+const names = client.cache('names', { schema: z.object({ name: z.string() }) })
+names satisfies Cache<{ name: string }>
+typeOf(await names.get('a')).is<{ name: string } | undefined>(true)
+// @ts-expect-error It is no cache of another type.
+names satisfies Cache<number>
+// @ts-expect-error Nor is one whose schema transforms its values.
+users satisfies Cache<User>

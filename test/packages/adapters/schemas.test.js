@@ -65,9 +65,9 @@ test.each(Object.entries({ zod: z, valibot: v }))(
 
 test('update keeps stripped fields beside transforms and random defaults, but not inside arrays', async () => {
   const renamed = z.object({ nick: z.string().optional() }).transform(({ nick }) => ({ name: nick }))
-  expect(await updated({ nick: 'Ada', other: 1 }, [renamed], () => ({}))).toEqual({ other: 1 })
+  expect(await updated({ nick: 'Ada', other: 1 }, [renamed], ({ name, ...rest }) => rest)).toEqual({ other: 1 })
   const random = z.object({ id: z.string().default(() => crypto.randomUUID()) })
-  expect(await updated({ other: 1 }, [random], () => ({}))).toEqual({ other: 1 })
+  expect(await updated({ other: 1 }, [random], ({ id, ...rest }) => rest)).toEqual({ other: 1 })
   const list = z.object({ items: z.array(z.object({ id: z.number() })) })
   expect(await updated({ items: [{ id: 1, other: 1 }] }, [list], (same) => same)).toEqual({ items: [{ id: 1 }] })
 })
