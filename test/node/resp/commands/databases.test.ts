@@ -74,7 +74,7 @@ test('the CLI says that it does not reach the keys inside groups', async (t) => 
   t.match(await run('get', 'rl:{ada}:hits', '--cache', 'db29'), { code: 3, stderr: '"{ringhold:group}ada"' })
   t.notMatch((await run('get', 'rl:{}:{ada}', '--cache', 'db29')).stderr, /hash tag/)
   await client.one('DEL rl:{ada}:hits')
-  t.match(await clear(), { code: 0, stderr: /in cache "db29"\n$/ })
+  t.match(await clear(), { code: 0, stderr: /^deleted no keys in cache "db29", [^\n]*\n$/ })
 })
 
 test('a clear by prefix succeeds although the CLI cannot look for groups afterwards', async (t) => {
