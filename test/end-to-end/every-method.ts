@@ -15,7 +15,7 @@ export interface MethodCase {
 /** The methods that do not inherit `failOpen`, that always fail open, and that never do. */
 export const onlyOwnOption = ['keys', 'entries', 'count', 'clear', 'invalidateTag', 'getEntry of one node']
 export const alwaysOpen = ['getOrSet', 'getOrSetMany', 'wrap']
-export const neverOpen = ['withLock']
+export const neverOpen = ['ping', 'withLock']
 
 function method(call: MethodCase['call'], healthy?: unknown, failedOpen = healthy): MethodCase {
   return { call, healthy, failedOpen }
@@ -50,6 +50,7 @@ export const everyMethod: Readonly<Record<string, MethodCase>> = {
   withLock: method((c, k, { timeoutMs }) => c.withLock(k, () => 7, { timeoutMs }), { acquired: true, value: 7 }),
   keys: method((c, prefix, o) => c.keys({ ...o, prefix }).next(), { done: true }),
   entries: method((c, prefix, o) => c.entries({ ...o, prefix }).next(), { done: true }),
+  ping: method((c, _, { timeoutMs }) => c.ping({ timeoutMs }), undefined),
   count: method((c, prefix, o) => c.count({ ...o, prefix }), 0),
   clear: method((c, prefix, o) => c.clear({ ...o, prefix })),
   invalidateTag: method((c, k, o) => c.invalidateTag(k, o)),
