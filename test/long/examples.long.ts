@@ -66,7 +66,8 @@ async function check(t: Test, { page, language, text }: Example): Promise<void> 
   const program = join(folder, 'example.mjs')
   await writeFile(program, code)
   const options = { cwd: root, env: fleet.env, timeout: patienceMs }
-  const { stdout } = await run('env', commandFor(language, code, program), options)
+  const { stdout, stderr } = await run('env', commandFor(language, code, program), options)
+  t.notMatch(stderr, /RingholdWarning/, `${page}: no warning`)
   let at = 0
   for (const [, expected = ''] of text.matchAll(/→ (.+)/g)) {
     const found = stdout.indexOf(expected, at)
