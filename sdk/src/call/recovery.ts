@@ -80,7 +80,7 @@ export class Recovery {
     if (call.isInDoubt && !isIdempotent(call.command)) await fleet.handshakeAll()
     if (call.hasEnded) return
     const ringNow = fleet.routes?.ring.checksum ?? ''
-    // Without jitter, an urgent call is back as soon as the rate limit allows, before the client's other calls.
+    // An urgent call gets no jitter, so it is retried as soon as the rate limit allows, ahead of the other calls.
     const random = call.settings.isUrgent && isRateLimit(failure.error) ? 0 : this.#parts.runtime.random()
     const situation = { call: this.#routed(call), ringSent, ringNow, random }
     const decision = decide({ ...failure, node }, situation)
@@ -91,7 +91,8 @@ export class Recovery {
       return
     }
     call.moveTo('routing', decision.attempts)
-    // A call outlives the deadline of its attempt if this process has stalled, which is no fault of the node.
+    // An attempt can expire before its call does, for example if this process has stalled. That is not the node's
+    // fault, so the retry is not charged to the retry budget.
     const hasOutlived =
       failure.error.code === 'RINGHOLD_TIMEOUT' && this.#parts.runtime.now() - call.sentMs >= call.leftMs
     const isFree = decision.isFree || call.settings.isUrgent || hasOutlived || wasSentTooLate(call, failure.error)
@@ -126,7 +127,7 @@ export class Recovery {
 
   /**
    * Ends the optional calls in flight, once the client knows of an outage. A write that was sent keeps its
-   * deadline: a node may execute it until then, and so after a delete that the caller makes next.
+   * deadline: a node may execute it until then, so ending it early could let it undo the caller's next delete.
    */
   endCallsInOutage(error: RingholdError): void {
     for (const call of this.#parts.scheduler.all()) {
@@ -199,8 +200,8 @@ export class Recovery {
   }
 
   /**
-   * Returns a wait that may give a call a route although every node has failed: for the first choice between direct and
-   * forwarded routing, or for the topology of a fleet that was restarted as a whole.
+   * Returns a promise to await before giving up on a call for which every node has failed, or undefined. Two events can
+   * still provide a route: the first choice between direct and forwarded routing, and finding a fully restarted fleet.
    */
   #lastChance({ lastError }: Delivery): Promise<void> | undefined {
     const { routing, refresher } = this.#parts
@@ -312,7 +313,7 @@ export class Recovery {
     }
     endpoint.lastError = failure.error
     this.#noteSilence(endpoint, sentMs)
-    // One lost connection to an address that has worked says nothing about the addresses.
+    // Check whether direct routing works, unless this is only one lost connection to an address that has worked before.
     if (failure.type === 'refused' || !endpoint.hasAnswered || breaker.failures > 1)
       this.#parts.routing.checkAddresses()
   }

@@ -10,7 +10,8 @@
  * the node is admitted at once.
  *
  * A newcomer also tests the other joining nodes. Of two that start together, at least one learns of the other from the
- * probe of a common witness. If their link is broken, the larger name withdraws first, which lets the other one enter.
+ * probe of a common witness. If their link is broken, the node whose name sorts last withdraws first, which lets the
+ * other one enter.
  *
  * After a partition, a node may list all peers as dead. Its witness is then the peer that it has just met again.
  *
@@ -34,11 +35,11 @@ const failuresMin = 2
 const slowLinkTimeouts = 3
 /** How long a witness may fail to answer before the link is blamed. A crashed one is declared dead before that. */
 const unansweredMsMax = 8_000
-/** A newcomer gives a joining node with a larger name this much longer. The sum stays below `joinStallMsMax`. */
+/** The extra wait for a joining peer whose name sorts later. The whole wait stays below `joinStallMsMax`. */
 const tieBreakMs = 1_500
 /** An unreached node reports ready after this long, because some platforms publish its name only then. */
 const readyAfterMs = 30_000
-/** A node waits for this long after a member last gave the turn to another node. It covers several gossip rounds. */
+/** How long a member's choice of another node as `readyTurn` stays valid. It covers several gossip rounds. */
 const turnLifetimeMs = 3_000
 
 interface Witness {
@@ -85,7 +86,7 @@ export class Admission {
     return (links.length > 0 ? links : [keptOutBy]).map((link) => ({ ...keptOutBy, ...link, waiting: self.name }))
   }
 
-  /** The other waiting node because of which this one may not report ready. Only later messages end its turn. */
+  /** The other waiting node that may report ready instead of this one. Silence alone does not end its turn. */
   get turnHolder(): string | undefined {
     const turn = this.#otherTurn
     const { lifecycle, self } = this.#core
@@ -139,7 +140,7 @@ export class Admission {
       return
     }
     const failures = this.#confirmedFailures()
-    // Of two nodes on the ring, neither can tell which one has the fault.
+    // If only two nodes are on the ring, neither withdraws, because neither can tell which of them has the fault.
     const isAtFault = isNewcomer || (failures.length === peers.length && (awaitsAdmission || peers.length > 1))
     const cause = failures.find(({ to }) => to === self.name) ?? failures[0]
     if (cause && isAtFault && !isAlone) this.#stayOut(cause)
@@ -214,7 +215,7 @@ export class Admission {
     const { self, awake, memberList } = this.#core
     return [...this.#witnesses].flatMap(([name, { result, failures, since }]) => {
       if (typeof result === 'string' || failures < failuresMin) return []
-      // The fault may be that of the other joining node, which then withdraws in this time.
+      // The other joining node may be the faulty one, so give it time to withdraw first.
       if (memberList.get(name)?.status === 'joining')
         return awake - since >= unansweredMsMax + (name > self.name ? tieBreakMs : 0) ? result : []
       const hasAnswered = result.to === self.name || result.reason === 'large-messages'

@@ -86,7 +86,7 @@ export class BrokenLinks {
     if (this.#reported.delete(name)) this.#chooseReadyTurn()
   }
 
-  /** Gives the turn to a node that is ready already, or else to the smallest name, so that all members choose alike. */
+  /** Chooses the unreached node that may report ready. All members prefer one that is ready, then the first name. */
   #chooseReadyTurn(): void {
     const unreached = [...this.#reported].filter(
       ([name, { link }]) => link.to === name || link.readyOffRingMs !== undefined,

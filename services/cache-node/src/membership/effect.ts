@@ -1,7 +1,4 @@
-/**
- * The actions that the membership state machine asks its caller to perform. They must be performed in the order
- * returned.
- */
+/** The actions that the membership state machine returns to its caller, which must perform them in order. */
 import type { RingholdError } from '@ringhold/sdk/protocol'
 import type { PeerMessage, Refusal } from './messages/message.ts'
 
@@ -48,9 +45,7 @@ export type MembershipEffect =
    * that it is alive.
    */
   | { readonly type: 'declared-dead'; readonly why: string; readonly outageMs: number }
-  /**
-   * The node was partitioned or paused for so long that its entries may be outdated. Drop them before sending anything.
-   */
+  /** Drop all entries before sending anything, because a long partition or pause may have made them outdated. */
   | { readonly type: 'drop-entries'; readonly why: string }
   /** The node must shut down, because another process uses its name or the seeds belong to a different fleet. */
   | { readonly type: 'stop'; readonly error: RingholdError }

@@ -8,10 +8,7 @@ import type { Gossip, PeerMessage, Probed, Refusal } from './messages/message.ts
 
 export type ProbeFailure = 'refused' | 'silent'
 
-/**
- * The result that the sender of a request receives. 'foreign' means that the reply did not come from a node of this
- * fleet.
- */
+/** The result of a request, as its sender receives it. 'foreign' is a reply from outside this fleet. */
 export type ExchangeOutcome =
   | { readonly type: 'reply'; readonly message: Gossip | Probed }
   | { readonly type: 'foreign'; readonly refusal: Refusal | undefined }

@@ -53,10 +53,7 @@ export class Fence {
     return true
   }
 
-  /**
-   * Unfences the node unconditionally, so that it may serve commands again. Used when the node has no peers that could
-   * have declared it dead.
-   */
+  /** Lets the node serve commands again without a reply. Used when it has no peers that could declare it dead. */
   open(): void {
     this.#wokeAt = undefined
   }

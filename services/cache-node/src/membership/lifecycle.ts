@@ -222,7 +222,8 @@ export class Lifecycle {
       return
     }
     const { self, partition, settings, now } = this.#core
-    // A longer outage has been judged already: the entries were dropped, or this node was on the side that keeps them.
+    // An outage beyond `outageMsMax` does not count again. Either the entries were dropped after it, or this node was
+    // on the side that keeps them.
     const outageMs = partition.outage?.ms ?? 0
     const outdatedAt = now + settings.outageMsMax - (outageMs < settings.outageMsMax ? outageMs : 0)
     this.#become({ phase: 'withdrawn', resumes: this.phase, link, since: now, outdatedAt }, self.incarnation + 1)
@@ -341,7 +342,8 @@ export class Lifecycle {
     const { self, liveCount } = this.#core
     if (this.#announced === undefined) return
     assert(this.#announced.incarnation < self.incarnation, 'the current record overrides the announced one')
-    // No peer receives this refutation, so the outage goes on. Its length is checked when a peer reports the death again.
+    // Without live peers, the refutation reaches no other node, so the outage continues. Forget that the death was
+    // handled, so that the length of the outage is checked again when a peer next reports it.
     if (liveCount === 1) this.#goneUpTo = 0
     this.#announced = undefined
     this.onChanged()

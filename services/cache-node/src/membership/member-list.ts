@@ -25,9 +25,7 @@ export interface MergeOptions {
   readonly adoptGone?: boolean
 }
 
-/**
- * The result of merging a member record: it was newer than the stored one ('newer'), equal to it, older, or rejected.
- */
+/** The result of merging a member record: it was newer than the stored one, equal to it, older, or rejected. */
 export type MergeResult =
   | { readonly type: 'newer'; readonly before: Member | undefined }
   | { readonly type: 'known' | 'older' | 'unwanted' }
@@ -170,10 +168,7 @@ export class MemberList {
 
 const hashes = new WeakMap<Member, number>()
 
-/**
- * Returns the hash of a member record. The result is cached per record, because records are long-lived and hashed
- * often.
- */
+/** Returns the hash of a member record. It is cached, because records are long-lived and hashed often. */
 function recordHash(record: Member): number {
   let hash = hashes.get(record)
   if (hash === undefined) {

@@ -330,10 +330,7 @@ export class Membership {
     })
   }
 
-  /**
-   * Handles a request from a peer. Exactly one 'reply' effect with `requestId` follows, returned either by this call or
-   * by a later one.
-   */
+  /** Handles a peer's request. This call or a later one returns exactly one 'reply' effect with `requestId`. */
   receive(requestId: number, request: PeerMessage, now: number): MembershipEffect[] {
     const message = this.#lifecycle.withFounderJoining(request)
     if (this.#lifecycle.isStopped) return [refusal(requestId, 'RINGHOLD_NOT_READY', 'This node is stopping')]
@@ -403,7 +400,7 @@ export class Membership {
     const apartMs = this.#core.sides.received(message)
     if (apartMs !== undefined) this.#lifecycle.yieldToLargerSide(apartMs)
     const outdated = this.#messages.merge(message)
-    // The rest of this side must drop its entries too, before this node can copy them back.
+    // Notify the rest of this side at once. It must drop its entries too, or this node would copy them back.
     if (apartMs !== undefined) this.#disseminator.broadcastNow(this.#core.settings.exchangesMax / 4)
     return outdated
   }
@@ -428,10 +425,7 @@ export class Membership {
     })
   }
 
-  /**
-   * Reports that an established connection to a peer broke. The peer is probed immediately, at most once per
-   * `hintGapMs`.
-   */
+  /** Reports a broken connection to a peer. The peer is probed immediately, at most once per `hintGapMs`. */
   disconnected(peerUrl: string, now: number): MembershipEffect[] {
     return this.#handle(now, () => {
       const { memberList } = this.#core
@@ -595,10 +589,7 @@ export class Membership {
     this.#lifecycle.stop(new RingholdError(code, { detail }))
   }
 
-  /**
-   * Returns an explanation if a message comes from a different fleet (by name or replication factor), and undefined
-   * otherwise.
-   */
+  /** Returns an explanation if a message has another fleet name or replication factor, and otherwise undefined. */
   #fleetMismatch({ fleet, copies }: Pick<Gossip, 'fleet' | 'copies'>): string | undefined {
     const ours = this.#core.fleet
     if (fleet !== ours.name) return `The receiving node belongs to fleet ${ours.name}, not ${fleet}`

@@ -40,7 +40,7 @@ export class MessageHandler {
   readonly #core: MembershipCore
   readonly #detector: Detector
   readonly #events: MessageEvents
-  /** For a member's current record, when a disputed one was last forwarded to it. */
+  /** When a disputed record was last forwarded to each member, keyed by the member's current record. */
   readonly #forwardedAt = new WeakMap<Member, number>()
 
   constructor(core: MembershipCore, detector: Detector, events: MessageEvents) {
@@ -122,7 +122,7 @@ export class MessageHandler {
       known.instance === member.instance
         ? member.status === 'dead' && this.#isPartitionVerdict(member.name, ageMs)
         : isOnRing(member.status) && known.urls.peer !== member.urls.peer
-    // A large fleet has too many disputed records when it heals, and leaves the rest to ordinary refutation.
+    // After a partition, a large fleet disputes too many records to forward. The excess is merged, and refuted later.
     if (!isDisputed || exchanges.size >= settings.exchangesMax / 2) return false
     if (awake - (this.#forwardedAt.get(known) ?? Number.NEGATIVE_INFINITY) >= settings.hintGapMs) {
       this.#forwardedAt.set(known, awake)

@@ -43,7 +43,7 @@ export class NameConflict {
   /** The rival's record, if it has answered only through relays that passed on no seniority. */
   #relayed: Member | undefined
   readonly #seniorityByRival = new Map<string, Seniority>()
-  /** From when the node's current peers count toward its seniority. */
+  /** The time from which this node counts as having peers, when its seniority is recorded. */
   #hasPeersFrom = Number.POSITIVE_INFINITY
 
   constructor(core: MembershipCore, builder: MessageBuilder, events: NameConflictEvents) {
@@ -85,7 +85,7 @@ export class NameConflict {
     else this.#win(rival, theirs.hadPeers)
   }
 
-  /** Handles a seniority that a relay has kept. The rival got no reply, so a senior node sends its own in turn. */
+  /** Handles a rival's seniority from a relay. The rival got no reply, so this node sends its own if it is senior. */
   relayed(theirs: Seniority): void {
     const ours = this.seniorityAgainst(theirs.member)
     if (ours === undefined) return
@@ -154,8 +154,8 @@ export class NameConflict {
   }
 
   /**
-   * Keeps the name. A new incarnation makes the node claim its ring tokens again, which it can spare itself if its peers
-   * have disputed the rival's record (see message-handler.ts), and the rival had no peers of its own.
+   * Keeps the name. A new incarnation would make this node claim its ring tokens again. It needs none if its peers have
+   * disputed the rival's record (see message-handler.ts), and the rival had no peers of its own.
    */
   #win(rival: Member, hadRivalPeers: boolean): void {
     if (this.#rival === rival) this.#rival = undefined

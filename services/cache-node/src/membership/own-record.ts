@@ -19,10 +19,11 @@ export class OwnRecord {
   receive(received: Member, goneMs: number): void {
     const { self, lifecycle, health } = this.#core
     const { announced, keptOutBy } = lifecycle
-    // A record that has displaced this node's may be that of another process which waits off the ring.
+    // If another process's record has overridden this node's, that process may also be running and waiting off the
+    // ring.
     if (keptOutBy && announced && received.instance !== self.instance && compareMembers(received, announced) > 0)
       this.#onRival(received)
-    // Peers probe only the address in their record, so that record must not stay one of an earlier process.
+    // Peers probe only the address in their record, so override a record that has an earlier process's address.
     if (announced && isGone(received.status) && received.urls.peer !== self.urls.peer)
       return void lifecycle.override(received)
     const reaction = reactionTo(self, received)
@@ -87,7 +88,7 @@ export function reactionTo(self: Member, received: Member): OwnRecordReaction {
   }
   const past = isGone(received.status) || received.urls.peer === self.urls.peer
   if (past) return refuteIfBeaten(self, received)
-  // Two processes use the same node name. One that has joined leaves the probing to one that is joining.
+  // Two processes use the same node name. If only the other one is joining, it does the probing.
   return received.status === 'joining' && self.status !== 'joining' ? ignore : { type: 'name-conflict' }
 }
 

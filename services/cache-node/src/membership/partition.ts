@@ -25,9 +25,9 @@ const sameSideWindowMs = 30_000
 export interface Contact {
   /** Whether neither the sender nor any member that it shows as running is on this node's side. */
   readonly isApart: boolean
-  /** For how long this node has had a member marked dead that the message shows as running. */
+  /** The longest time for which this node has listed a member as dead that the message shows as running. */
   readonly missedMs: number
-  /** For how long the message calls a live member dead, and for how long it calls this node dead. */
+  /** The age of the oldest death that the message reports for a live member, and (below) for this node itself. */
   readonly reportedMs: number
   readonly selfReportedMs: number
 }
@@ -77,12 +77,12 @@ export class PartitionTracker {
     this.#core = core
   }
 
-  /** From this age on, a death may belong to a partition that the other side already counts as too long. */
+  /** The age from which a death indicates a long partition, which the other side may already count as too long. */
   get longMs(): number {
     return this.#core.settings.outageMsMax / 2
   }
 
-  /** Whether this node has just resumed from a long pause, so that its member list describes no side. */
+  /** Whether this node has just resumed from a long pause, so its member list is too old to describe a side. */
   get hasSlept(): boolean {
     const { now, settings } = this.#core
     return now - this.#skippedAt <= healingWindowMs || this.#recentMs(this.#pause) >= settings.outageMsMax
@@ -138,7 +138,8 @@ export class PartitionTracker {
     }
     for (const [name, incarnation, count] of gossip?.heartbeats ?? []) {
       const known = memberList.get(name)
-      // A process that is as old as its death has only raised its incarnation. Gossip rounds may run a quarter late.
+      // If a member's heartbeat count shows that it has run since before it was declared dead, its higher incarnation
+      // is a refutation and not a restart. The factor allows for gossip rounds that run 25 % late.
       const hasOutlived = known?.status === 'dead' && 1.25 * count * settings.gossipIntervalMs > this.goneMs(name)
       if (known?.incarnation === incarnation || (hasOutlived && incarnation > known.incarnation)) runs(known)
     }
@@ -246,7 +247,7 @@ export class PartitionTracker {
     return (heartbeat - before) * settings.gossipIntervalMs >= this.longMs
   }
 
-  /** Returns whether a process that this node has never met reports a long outage, at whose start no member was lost. */
+  /** Returns whether an unknown process reports a long outage, although this node lost no member when it began. */
   #isUnexplained(from: Member, reportedMs: number): boolean {
     if (reportedMs < this.longMs || this.#recentMs(this.#missed) >= reportedMs / 2) return false
     const known = this.#core.memberList.get(from.name)

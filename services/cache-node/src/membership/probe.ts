@@ -91,7 +91,7 @@ export class ProbeRound {
  */
 const shareOfDeadline = 0.8
 const deadlineMsMax = 10_000
-/** How long a seniority waits for its receiver. It is short, because the sender may have exited since. */
+/** How long a relay keeps an undelivered seniority. The time is short, because the sender may have exited. */
 const undeliveredMs = 3_000
 
 /**

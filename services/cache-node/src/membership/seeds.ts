@@ -23,11 +23,11 @@ const parallelMax = 8
 const extraSeedsMax = 8
 /** For how long after a member has gone the seeds are retried without backoff. */
 export const eagerMs = 900_000
-/** The average number of nodes of a large fleet that do so. */
+/** The average number of nodes in a large fleet that retry their seeds without backoff. */
 const eagerNodesMean = 16
 /** How long a seed's rejection counts if the seed then stays silent. A busy seed misses single requests. */
 const rejectionLifetimeMs = 5_000
-/** Seeds are reported as lost after this long, so that a seed's restart is not. */
+/** Seeds are reported as lost only after this long, so that a restart of a seed causes no report. */
 export const lostAfterMs = 25_000
 const lossCheckEveryMs = 1_000
 
@@ -43,7 +43,7 @@ interface SeedAddress {
   answeredBy: Member | undefined
   /** The rejection by a ready node at this address, until the address gives another answer. */
   rejection?: SeedRejection | undefined
-  /** The code of the rejection that was logged last, so that repeats are not. */
+  /** The code of the last logged rejection, which keeps the same rejection from being logged again. */
   loggedCode?: string | undefined
 }
 

@@ -13,10 +13,7 @@ export interface MembershipSettings {
    * proportionally more bandwidth.
    */
   readonly gossipIntervalMs: number
-  /**
-   * The fraction by which each gossip interval varies randomly, so that nodes that start together do not gossip in
-   * lockstep.
-   */
+  /** The fraction by which each gossip interval varies randomly, so that nodes do not gossip in lockstep. */
   readonly gossipJitter: number
   /**
    * How many peers receive each gossip round and each urgent broadcast. An update needs about log(N) / log(fanout + 1)

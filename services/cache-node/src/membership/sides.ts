@@ -27,9 +27,9 @@ interface Meeting {
 export class Sides {
   readonly #core: MembershipCore
   #lastMeeting: Meeting | undefined
-  /** When each name last counted for this side. A member of the ring keeps counting while it restarts. */
+  /** When each member last counted as part of this side. A member of the ring still counts while it restarts. */
   readonly #countedAt = new Map<string, number>()
-  /** The members that have just arrived from another side, which the member list no longer tells from its own. */
+  /** The members that have just arrived from another side. The member list does not distinguish them. */
   readonly #arrivals = new Map<string, { readonly at: number; readonly goneMs: number }>()
 
   constructor(core: MembershipCore) {
@@ -53,7 +53,7 @@ export class Sides {
     for (const [name, { at }] of this.#arrivals) if (now - at > this.#windowMs / 2) this.#arrivals.delete(name)
   }
 
-  /** Handles a message before it is merged. If this node must drop its entries, it returns the time spent apart. */
+  /** Handles a message before it is merged. Returns the partition's duration if this node must drop its entries. */
   received(message: Gossip | Probe | Probed): number | undefined {
     const { partition, settings, now } = this.#core
     const { side } = message
@@ -62,7 +62,8 @@ export class Sides {
     const isLong = shownMs >= partition.longMs
     if (isLong || side?.met || !(side || isApart)) this.#noteArrivals(message)
     if (!isLong && !side?.met) return undefined
-    // A sender that has not missed this side was paused, and still counts it as its own.
+    // Ignore the side of a sender that reports no old death on this side. That sender was paused, and still counts this
+    // side's members as its own.
     const other = side?.met || (isApart && reportedMs >= partition.longMs) ? side : undefined
     const own = this.#meeting?.largest ?? this.#ownSide()
     const order = other ? compareSides(other, own) : -1
@@ -78,7 +79,7 @@ export class Sides {
     meeting.apartMs = Math.max(meeting.apartMs, apartMs)
     if (other && order > 0) meeting.largest = other
 
-    // A late repetition may name a member that has restarted since, and therefore looks foreign.
+    // An old report of the meeting may name a member that has since restarted, and so seems to be on another side.
     const isCurrent = ageMs < this.#windowMs / 2 || (isApart && isOnRing(message.from.status))
     const isNew = order > 0 && other?.instance !== own.instance
     const isSmaller = other
@@ -99,7 +100,7 @@ export class Sides {
     }
   }
 
-  /** How long a meeting lasts. It ends before another partition can have become long. */
+  /** How long a meeting of two sides is gossiped. That ends before another partition can count as long. */
   get #windowMs(): number {
     return Math.min(healingWindowMs, this.#core.partition.longMs)
   }
@@ -109,7 +110,7 @@ export class Sides {
     return meeting && this.#core.now - meeting.at < this.#windowMs ? meeting : undefined
   }
 
-  /** Returns this node's ring. Its size is 0 if the node has not seen a long partition, so that it outweighs no side. */
+  /** Returns this node's side. Without a long partition its size is 0, so that it wins against no other side. */
   #ownSide(): Side {
     const { memberList, partition } = this.#core
     const none = { size: 0, name: memberList.self.name, instance: memberList.self.instance }

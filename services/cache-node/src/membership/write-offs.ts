@@ -16,7 +16,7 @@ export class WriteOffs {
   readonly #members: { readonly self: Member; readonly view: View }
   readonly #records = new WeakSet<Member>()
   readonly #completePeers = new Set<string>()
-  /** For how many checks in a row this node has had a dead member's address, and all its own copies. */
+  /** The consecutive checks at which this node had a dead member's address, and its entries had all their copies. */
   #checks = 0
   /** Whether a member has been replaced, and this node's entries still lack copies. Its messages say so. */
   lacksCopies = false

@@ -81,8 +81,9 @@ export class Completeness {
   }
 
   /**
-   * Records that this replica has evicted an entry on its own. The ceiling falls to its version, or the version floor
-   * would make the coordinator delete the entry too. It stays if it may stand for deletes that another node has missed.
+   * Records that this replica has evicted an entry on its own, and lowers the ceiling to that entry's version.
+   * Otherwise the version floor would make the coordinator delete the entry too. The ceiling stays unchanged if the
+   * floor may represent deletes that another node has missed.
    */
   replicaEvicted(token: number, version: Version): void {
     if (!this.#matched.has(token) || this.stateOf(token) !== 'was-complete') return

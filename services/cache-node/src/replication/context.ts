@@ -152,7 +152,8 @@ export class ReplicationContext {
   }
 
   sendReply(requestId: number, reply: PeerReply): void {
-    // A forwarded write looks late if this node's wall clock is ahead. With that reading, its retry will not.
+    // A forwarded write looks late if this node's wall clock is ahead. Advance the logical clock, which the reply
+    // carries to the sender, so that the retry does not look late too.
     if (reply.type === 'refused' && reply.error.code === 'RINGHOLD_TIMEOUT')
       this.clock.accept(this.clock.readAt(this.wallMs))
     this.effects.push({ type: 'reply', requestId, envelope: this.envelope, reply })

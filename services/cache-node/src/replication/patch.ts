@@ -37,7 +37,7 @@ export class Patch {
   readonly steps: Uint8Array
   /** The size of the patched value. */
   readonly length: number
-  /** If the patch is the result of editing another: the steps of that patch, and those from its value to this one. */
+  /** For a patch that extends an earlier one: the earlier patch's steps, and the steps that were applied on top. */
   lastEdit: { readonly earlier: Uint8Array; readonly steps: Uint8Array } | undefined = undefined
   #value: Uint8Array | undefined
 
@@ -68,7 +68,7 @@ export class Patch {
     return this.#value
   }
 
-  /** Returns the patch from the same base to the value of `length` bytes that further steps make of this one. */
+  /** Returns one patch that combines this patch with further steps. `length` is the size of the resulting value. */
   followedBy(steps: Uint8Array, length: number): Patch {
     if (this.isUnchanged) return new Patch(this.base, steps, length)
     const patch = new Patch(this.base, composed(this.steps, steps), length)

@@ -25,7 +25,7 @@ export class RetainedAccount {
     this.shareBytes = Math.max(0, (bytesMax - replyReserveBytes) / 3)
   }
 
-  /** Counts new data, and drops saved replies until it fits. The record by which a stream exceeds its share drops none. */
+  /** Counts new data, and drops saved replies until it fits. Stream data beyond its share displaces no replies. */
   add(user: keyof RetainedAccount['bytes'], addedBytes: number): void {
     const { bytes } = this
     bytes[user] += addedBytes

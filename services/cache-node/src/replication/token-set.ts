@@ -17,10 +17,7 @@ export class TokenSet {
    */
   #size: number
 
-  /**
-   * Wraps a bitmap without copying it, or creates an empty set. Throws a TypeError if the bitmap is not 2,048 bytes
-   * long.
-   */
+  /** Wraps a bitmap without copying it, or creates an empty set. Throws a TypeError unless it has 2,048 bytes. */
   constructor(bits?: Uint8Array) {
     this.#bits = bits ?? new Uint8Array(bytes)
     this.#size = bits === undefined ? 0 : -1

@@ -106,8 +106,8 @@ export class PeerRequestHandler {
     const isFormerOwner = digests[0] !== undefined && !this.#context.ring.owners(digests[0].token).includes(from)
     if (isFormerOwner && isExpiryCheck(digests))
       return { type: 'compared', differing: [], known: digests.filter(({ token }) => this.#awaitsEntries(token)) }
-    // A former owner would list all keys only to find them missing, so it must come back later. It gets a time
-    // for that only while entries are arriving here, which tells a leaving node that its handover makes progress.
+    // The entries have not arrived yet, so make the former owner retry instead of listing all keys. The refusal has a
+    // retry delay only while entries are arriving, which shows a leaving node that its handover makes progress.
     if (isFormerOwner && pulls.isCopying)
       return this.#refusal(
         'is still copying its ring tokens',

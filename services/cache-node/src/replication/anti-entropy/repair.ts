@@ -32,7 +32,7 @@ import type { DifferenceStatus, Differences } from './differences.ts'
 
 /** The number of ring token digests in one paced anti-entropy request. */
 const digestsPerStep = 256
-/** While a replica is pulling pages, comparisons would only find the same gaps again. They wait for this much silence. */
+/** How long a comparison waits after a replica's last pull. During a pull, it would find the same differences. */
 const afterPullMs = 150
 /** The approximate bytes that one digest and a request's header take on the wire, for the metric of repair traffic. */
 const digestBytes = 14

@@ -36,7 +36,7 @@ export class Confirmation {
     if (repeated?.has(retry)) return undefined
     this.#repeated.set(replica, (repeated ?? new WeakSet()).add(retry))
     const { store, now } = this.#context
-    // A write that has replaced the value meanwhile has been sent to the replica itself.
+    // If a later write has replaced the value, the replica gets that write anyway, so a second query is enough.
     if (repeated !== undefined || store.version(retry.location, now) !== this.query.version) return this.query
     const stored = store.change(retry.location, now)
     return stored?.type === 'entry' ? stored : this.query

@@ -43,7 +43,7 @@ export class Draft {
   #receiptBytes = 0
   /** The draft that builds on this one. */
   #next: Draft | undefined
-  /** The base, after its own draft has ended, until the next draft takes its buffer. */
+  /** The previous draft's value, kept after that draft has ended so that the next draft can reuse its buffer. */
   #spare: LargeValue | undefined
   readonly #base: { readonly version: Version; readonly note: ValueNote }
 
@@ -95,7 +95,7 @@ export class Draft {
     if (this.value.length >= notedBytesMin) this.value.note.checksum = checksumOf(this.#steps, checksum)
   }
 
-  /** Gives the value the checksum of its bytes, because a replica that gets it whole can compute no other. */
+  /** Recomputes the checksum from the value's bytes, as a replica does when it receives the whole value. */
   restartChecksum(): void {
     if (this.#state !== 'sent') return void violated('only a sent draft goes to a replica')
     this.value.note.checksum = checksumOf(this.value.value)
@@ -157,7 +157,7 @@ export class Draft {
   }
 }
 
-/** Estimates the size of a write's receipt. Its reply counts even if no receipt has it, because the write holds it. */
+/** Estimates the size of a write's receipt. The reply always counts, because the write keeps it in memory. */
 function receiptBytesOf({ location, derived }: Write): number {
   return encodedBytes(location, receipt, undefined) + (derived?.returnedBytes ?? 0)
 }

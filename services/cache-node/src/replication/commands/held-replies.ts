@@ -1,8 +1,9 @@
 /**
  * Holds the replies of writes that change nothing, such as the addition of a member that a set already has, if they
- * have run on the entry of a write in flight (group-commit.ts). Such a reply shows that entry, so it leaves when that
- * write ends. The key's later writes do not wait for it. If that write fails or the node pauses, the command has still
- * changed nothing, so it runs again: this node routes it, or asks the client or peer that has sent it to retry.
+ * have run on the entry of a write in flight (group-commit.ts). Such a reply reveals that entry, so it is sent only
+ * when that write ends. The key's later writes do not wait for it. If that write fails or the node pauses, the command
+ * has still changed nothing, so it runs again: this node routes it, or asks the client or peer that has sent it to
+ * retry.
  *
  *      add x ───────────── replicated, applied ─► added
  *            add x ─ held ──────────────────────► not added
@@ -51,7 +52,7 @@ export interface HeldRepliesOptions extends AcknowledgeOptions {
 export class HeldReplies {
   bytes = 0
   readonly #options: HeldRepliesOptions
-  /** The replies by the write on whose entry they rest, oldest first. */
+  /** The held replies, oldest first, by the write in flight whose entry they have read. */
   #replies = new Map<Write, HeldReply[]>()
 
   constructor(options: HeldRepliesOptions) {
@@ -59,9 +60,9 @@ export class HeldReplies {
   }
 
   /**
-   * Returns whether a command's reply can be held, given the size of its value. That of a write in doubt cannot,
-   * because routing.ts must see its result. Nor can one of a stream without idempotency keys, because it would run
-   * again after that stream's later writes.
+   * Returns whether a command's reply can be held, given the size of its value. The reply of a write in doubt cannot be
+   * held, because routing.ts must see its result. Nor can a reply to a stream without idempotency keys, because the
+   * command might run again after that stream's later writes.
    */
   admits(command: NodeCommand, valueBytes: number): boolean {
     if (command.sequence === 0 && isOrdered(command, 'plain')) return false
@@ -95,7 +96,7 @@ export class HeldReplies {
     done.waitsFor?.('replica', location)
   }
 
-  /** Sends the replies that rest on a write, which has been applied or has failed, and still counts as in flight. */
+  /** Sends the replies that waited for a write. It has been applied or has failed, but still counts as in flight. */
   release(base: Write): void {
     const replies = this.bytes === 0 ? undefined : this.#replies.get(base)
     if (replies === undefined) return
@@ -121,7 +122,7 @@ export class HeldReplies {
     return heldOverheadBytes + valueBytes + (this.#isOwn(command) ? bytesOf(command) : 0)
   }
 
-  /** Routes this node's own command again. Any other gets an error that nodes and SDKs of every version retry. */
+  /** Routes a command again if only this node can retry it. Otherwise fails it with an error that senders retry. */
   #retry(command: NodeCommand | undefined, done: CommandCallback): void {
     const { context, waiting, rpc } = this.#options
     if (command === undefined) {

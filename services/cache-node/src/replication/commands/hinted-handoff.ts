@@ -100,7 +100,7 @@ function hintedReplyOf({ savedReply }: Write): Outcome | undefined {
   return value.length > hintedReplyBytesMax ? undefined : { ...savedReply, value: new Uint8Array(value) }
 }
 
-/** Returns whether a write was sent as a patch, and a receipt can tell a replica all that it must know of the write. */
+/** Returns whether a write was sent as a patch, and a receipt is enough for a replica to answer its retry. */
 function isPatchWithReceipt({ derived, confirmation, sequence, savedReply }: Write): boolean {
   if (confirmation === undefined) return derived?.patched !== undefined
   return sequence === 0 || savedReply?.type === 'hit'

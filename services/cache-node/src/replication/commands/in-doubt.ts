@@ -1,6 +1,6 @@
 /**
  * Decides whether a forwarded write may run although an earlier attempt may have been executed (is in doubt), and this
- * node has no entry for it. The first rule that applies decides:
+ * node has no deduplication entry for it. The first rule that applies decides:
  *
  *      this node has coordinated the key since before that attempt      run
  *      the key has not changed since                                    run, with the version reserved for that attempt
@@ -44,7 +44,8 @@ export function repetitionOf(options: InDoubtOptions, command: NodeCommand, pend
   if (inDoubtSince === undefined || gaps.unreportedAt >= inDoubtSince || !coverage.covers(token, inDoubtSince))
     throw keyChanged(context)
   if (command.receiver === 'ended') return 'new'
-  // A typed operation that changed nothing is not handed over, and the client's next write may have travelled with it.
+  // A claim does not hand over the outcome of a typed operation that changed nothing. The client's next write may have
+  // been sent in the same batch, so repeating the operation could undo that write.
   return coverage.hasEntriesOfAll(token) && !isTypedWrite(command) ? 'new' : 'only-update'
 }
 

@@ -120,10 +120,7 @@ export class Write implements IdempotencyKey, Pooled {
   }
 }
 
-/**
- * Returns whether a write's condition holds for a key at this version. An undefined version means that the key is
- * absent.
- */
+/** Returns whether a write's condition holds for a key at this version, which is undefined for an absent key. */
 export function conditionHolds(condition: Condition, version: Version | undefined): boolean {
   switch (condition.type) {
     case 'absent':

@@ -164,7 +164,7 @@ export class LargeValue implements PatchBase {
   }
 
   /**
-   * Returns the value that a patch makes of this one. Unless this value is 'kept', the new one takes its place, in the
+   * Returns the result of applying a patch to this value. Unless this value is 'kept', the result replaces it, in the
    * same buffer if it fits.
    */
   patched({ steps, length }: Pick<Patch, 'steps' | 'length'>, old: 'kept' | 'replaced'): LargeValue {
@@ -179,7 +179,7 @@ export class LargeValue implements PatchBase {
     return next
   }
 
-  /** Takes over the index of the value of which a patch has made this one. */
+  /** Takes over the index of the patch's base, from which this value was derived. */
   inheritIndex({ base, steps }: Pick<Patch, 'base' | 'steps'>): void {
     const { index } = base
     if (index !== undefined) base.index = undefined

@@ -199,7 +199,7 @@ export class ReplicaLogs {
     const { location, change, idempotencyKey } = write
     const ttlMs = ttlMsOf(change, this.#context.now)
     const bytes = encodedBytes(location, change, idempotencyKey)
-    // The reply of a key batch must not separate its record from those of its group commit.
+    // A key batch gets a higher threshold, so that a long reply does not move it out of its group commit's request.
     const isLarge = bytes >= largeRecordBytes + (isOfKeyBatch(write.derived) ? keyBatchBytesMax : 0)
     for (const replica of replicas) {
       if (!this.#options.peers.admitsWrite(replica.peer)) {

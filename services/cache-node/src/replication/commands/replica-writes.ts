@@ -140,7 +140,7 @@ export class ReplicaWrites {
     const hasGap = record.isAfterGap === true && (isReplica || applied !== 'stale')
     const isLateHint = hasGap && this.#openGap(token, from, version)
     if (record.isAwaited) this.#options.fill.unverified.confirmed(token, version)
-    // After 'stored', the sender would stop reporting a gap, although it may have a newer one than the late hint's.
+    // Do not confirm a late hint. The sender would stop reporting gaps in this token, although it may have a newer one.
     if (isReplica) return isLateHint ? unconfirmed : 'stored'
     if (applied !== 'stale') {
       this.#options.leases.changed(location)

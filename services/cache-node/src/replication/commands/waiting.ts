@@ -259,10 +259,7 @@ export function newPendingCommand(
   }
 }
 
-/**
- * Returns whether a command is an unconditional delete. Such commands are small, so they are exempt from the byte
- * limit.
- */
+/** Returns whether a command is an unconditional delete. Those are small, so the byte limit exempts them. */
 function isPlainDelete(command: NodeCommand): boolean {
   return command.type === 'delete' && command.condition === undefined
 }
@@ -293,7 +290,7 @@ export interface PendingCommand {
   readonly retryUntil: number
   /** The queue that orders this command among its client's other commands on the same key. */
   queue: ClientQueue | undefined
-  /** Whether the command has had its place in that order. If it runs again, it must not be queued as well. */
+  /** Whether the command has already left its client's queue. If it runs again, it must not be queued again. */
   hasLeftOrder: boolean
   /** Whether the command counts against the limit on waiting commands. */
   isAdmitted: boolean

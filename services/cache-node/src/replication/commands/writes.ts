@@ -301,7 +301,7 @@ export class Writes {
     const failed = failedCondition(command, present)
     if (present === undefined && type !== 'set' && type !== 'increment' && type !== 'lease') return failed
     if (condition?.type === 'lease' && leases.isValid(command, condition.versions[0], now, tags)) return undefined
-    // An update or a lock that has not asked for a turn must not spoil that of another client.
+    // An update or a lock that has not requested a turn must not cause a conflict for the client whose turn it is.
     return leases.isOutOfTurn(command) ? { type: 'condition-failed', version: present } : failed
   }
 
@@ -357,7 +357,7 @@ export class Writes {
     entry.expiresAt = command.ttlMs === undefined ? undefined : now + command.ttlMs
     if (command.ttlMs !== undefined && keepsExpiry(command.condition)) {
       const replaced = store.change(command, now)
-      // An entry that has turned stale meanwhile has no time left, so its successor expires at once.
+      // If the replaced entry has become stale meanwhile, it has no TTL left, so the new entry expires at once.
       if (replaced?.type === 'entry') entry.expiresAt = freshOf(replaced, now)?.expiresAt ?? now + 1
     }
     return entry
@@ -495,7 +495,7 @@ export class Writes {
     return store.floors.mayBeInvalidated(location.cache, change.version)
   }
 
-  /** Drops the entry of such a write. A key batch may have set or deleted the key, so the old value must go too. */
+  /** Drops an invalidated write's entry. A key batch may have set or deleted the key, so its old value goes too. */
   #dropInvalidated({ derived, location }: Write, entry: Entry): WriteResult | 'stale' {
     if (!isOfKeyBatch(derived) || derived?.effect !== 'overwrite') return 'stale'
     const { store, now } = this.#context

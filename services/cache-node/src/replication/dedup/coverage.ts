@@ -2,9 +2,9 @@
  * Records for each ring token since when the deduplication table has covered its writes. A retry that has no entry in
  * the table is new only if its first attempt was sent after that time.
  *
- * A node's coverage begins when it becomes an owner of the token. A claim extends it to that of the peers, because
- * their replies bring their entries. So coverage is lost only if all owners end before any has passed it on, or
- * if the node has missed a write (gaps.ts).
+ * A node's coverage begins when it becomes an owner of the token. A claim extends it back to the start of the peers'
+ * coverage, because their replies include their deduplication entries. Coverage is therefore lost only if all owners
+ * stop before any has handed those over, or if the node has missed a write (gaps.ts).
  */
 import type { Version } from '@ringhold/sdk/protocol'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
@@ -28,7 +28,7 @@ export interface CoverageOptions {
 export class Coverage {
   readonly #options: CoverageOptions
   readonly #since = new Float64Array(tokenCount).fill(uncovered)
-  /** For each ring token, the members that have not passed on their entries in the claim that acquired it. */
+  /** For each ring token, the members whose deduplication entries have not arrived since this node claimed it. */
   readonly #missingMembers = new Array<ReadonlySet<string> | undefined>(tokenCount)
 
   constructor(options: CoverageOptions) {
@@ -41,7 +41,7 @@ export class Coverage {
     return this.#options.context.now - at < this.#coveredMs(token)
   }
 
-  /** Returns whether this node coordinates a ring token after every other member has passed on its entries. */
+  /** Returns whether this node coordinates a ring token, and has every member's deduplication entries for it. */
   hasEntriesOfAll(token: number): boolean {
     return this.#options.ownership.state(token) === 'held' && this.#missingMembers[token]?.size === 0
   }

@@ -1,16 +1,19 @@
 /**
- * A gap means that this node's values may include a write for which its deduplication table has no entry. Its retry
- * would look new, and take effect twice. So a retry whose first attempt is older than a gap of its ring token fails.
+ * Tracks the gaps in the deduplication table. A gap means that this node's values may include a write whose outcome is
+ * not in the table. A retry of that write would look new, and take effect twice. A retry therefore fails if its first
+ * attempt is older than a gap of its ring token.
  *
  *      coordinator   +2 ─╳     +1 ──────────────┐      crash
  *      replica                                  ▼ 3, flagged: a gap      the retry of +2 has an unknown outcome
  *
  * A gap arises when a record says that an earlier one may be lost (`MissedWrites`), when this replica refuses a record,
  * and when it pulls records, which carry no idempotency keys. Only the process that sent the values has the missing
- * entries, so only its reply to a claim closes the gap. If that process is gone, claims pass the gap on.
+ * outcomes, so only its reply to a claim closes the gap. If that process is gone, the next coordinator inherits the
+ * gap.
  *
- * A hint can arrive after that reply. If its value is older than the reply, a coordinator that has the entries of all
- * members ignores its gap. The sender's entries alone are not enough, because the value may come from a third node.
+ * A late hint is one that arrives after that reply, with a value from before it. A coordinator ignores the gap of a
+ * late hint once all members have handed over their outcomes. The sender's outcomes alone are not enough, because the
+ * value may come from a third node.
  */
 import type { Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
@@ -20,11 +23,14 @@ import { watermarkKeptMs } from './sequence-watermarks.ts'
 
 const never = Number.NEGATIVE_INFINITY
 
-/** The gaps that one process can close, as the time of each ring token's latest one. */
+/** The gaps that one peer process can close. `times` has the time of the latest gap in each ring token. */
 interface GapSource {
   readonly member: string | undefined
   readonly times: Map<number, number>
-  /** For each ring token, the writes whose entries the process has passed on. Any gap but a late hint's removes it. */
+  /**
+   * For each ring token, the range of writes whose outcomes the process has handed over. A new gap in the token deletes
+   * this range, unless the gap comes from a late hint.
+   */
   readonly handovers: Map<number, Handover>
   lastAt: number
 }
@@ -40,7 +46,7 @@ export class Gaps {
   unreportedAt = never
   readonly #context: ReplicationContext
   readonly #peers: PeerStates
-  /** The sources by the id of their process. No peer can close the gaps under `undefined`. */
+  /** The gaps by the ID of the process that can close them. The key `undefined` has those that no peer can close. */
   readonly #sources = new Map<string | undefined, GapSource>()
   /** For each ring token, when this coordinator last forgot a failed write that a replica may have stored. */
   readonly #abandoned = new Map<number, number>()
@@ -60,14 +66,14 @@ export class Gaps {
     return false
   }
 
-  /** Records a gap in the writes up to the time `at`. `member` has the missing entries, if any node does. */
+  /** Records a gap in the writes up to the time `at`. `member` has the missing outcomes, if any node does. */
   open(token: number, member: string | undefined, at = this.#context.now): void {
     const { times, handovers } = this.#sourceOf(member, at)
     handovers.delete(token)
     times.set(token, Math.max(at, times.get(token) ?? at))
   }
 
-  /** Records the gap of a late hint. Returns false, and records none, if its version is not part of a handover. */
+  /** Records a gap if a hint is late, which means that its sender's handover covers it. Returns whether it is. */
   openIfLate(token: number, member: string, version: Version): boolean {
     const { now } = this.#context
     const { times, handovers } = this.#sourceOf(member, now)
@@ -76,7 +82,7 @@ export class Gaps {
     return isLate
   }
 
-  /** Records that a member has passed on its entries for some of a ring token's writes. */
+  /** Records that a member has handed over the outcomes of a range of a ring token's writes. */
   close(token: number, member: string, handover: Handover): void {
     if (this.#peers.processOf(member) === undefined) return
     const { times, handovers } = this.#sourceOf(member, this.#context.now)
@@ -85,7 +91,7 @@ export class Gaps {
     else handovers.delete(token)
   }
 
-  /** Returns the source for a member's process, and keeps it for as long as the time `at` can be covered. */
+  /** Returns or creates the gaps of a member's process, and keeps them until `watermarkKeptMs` after `at`. */
   #sourceOf(member: string | undefined, at: number): GapSource {
     const id = member && this.#peers.processOf(member)
     const source = this.#sources.get(id) ?? { member: id && member, times: new Map(), handovers: new Map(), lastAt: at }
@@ -99,7 +105,7 @@ export class Gaps {
     this.#abandoned.set(token, this.#context.now)
   }
 
-  /** Handles newer records from a replica. The coordinator knows their writes, except those that it has abandoned. */
+  /** Handles newer records from a replica. They open a gap only if they may include an abandoned write. */
   pulledAsCoordinator(token: number): void {
     const at = this.#abandoned.get(token)
     if (at !== undefined) this.open(token, undefined, at)
@@ -120,7 +126,7 @@ export class Gaps {
     return member !== undefined && !this.#peers.isAway(member) && this.#peers.processOf(member) === id
   }
 
-  /** Forgets the sources whose gaps are older than any coverage. */
+  /** Forgets the processes whose gaps are so old that a retry from that time is refused anyway (coverage.ts). */
   tick(): void {
     if (this.#sources.size === 0) return
     for (const [id, { lastAt }] of this.#sources)

@@ -50,7 +50,10 @@ export class RefusedWrites {
     this.#undecided.delete(slot)
   }
 
-  /** Completes the refused writes before a stored one. One that waits for no replica can be refused ahead of its turn. */
+  /**
+   * Marks the refused writes that are older than a stored write as executed. Newer ones stay undecided. They can exist
+   * because a write that waits for no replica reaches the store ahead of earlier writes.
+   */
   #storedAfter(slot: number, stored: Version): void {
     const writes = this.#undecided.get(slot) ?? []
     for (const write of writes.splice(0)) {

@@ -207,10 +207,7 @@ export class Ownership {
     }
   }
 
-  /**
-   * Stops coordinating the ring tokens, and calls `done` once they have no writes in flight. The call may be
-   * synchronous.
-   */
+  /** Stops coordinating the ring tokens. Calls `done`, possibly synchronously, once they have no writes in flight. */
   release(tokens: TokenSet, done: () => void): void {
     const busy = new TokenSet()
     for (const token of tokens) {

@@ -164,7 +164,7 @@ export class IncompleteHandovers implements PullListener {
     this.#entriesPerToken = store.entries / (tokensOf(previousRing, self).owned.size || Number.POSITIVE_INFINITY)
   }
 
-  /** Counts a ring token's missing entries as lost if its holders and former owners have all ended. Returns whether so. */
+  /** Counts a ring token's missing entries as lost, and returns true, if all its holders and former owners ended. */
   #countIfLost(token: number, holders: readonly string[], entries: number): boolean {
     const sources = [...holders, ...this.#formerRing.owners(token)]
     if (!this.#options.ownership.isMine(token) || !sources.every((name) => this.#hasEnded(name))) return false

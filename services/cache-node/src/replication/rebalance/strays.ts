@@ -34,10 +34,7 @@ export const backoffMsMin = 300
 const tokensPerStep = 256
 const entriesPerStep = 4_096
 
-/**
- * A batch of ring tokens that this node no longer owns but still has data for. All tokens of a batch have the same
- * owners.
- */
+/** A batch of ring tokens with the same owners, which this node no longer owns but still has data for. */
 interface StrayBatch {
   readonly tokens: number[]
   readonly owners: readonly string[]

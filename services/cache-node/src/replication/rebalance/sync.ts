@@ -35,10 +35,7 @@ const noPeers: readonly string[] = []
 interface SyncState {
   /** The sources from which the ring token's entries remain to be pulled, in order. */
   readonly sources: SyncSource[]
-  /**
-   * Fallback sources, used only if a preferred peer is lost. Their entries may be outdated or already evicted
-   * elsewhere.
-   */
+  /** Sources that are used only if a preferred peer is lost. Their entries may be outdated or evicted elsewhere. */
   readonly fallbacks: SyncSource[]
   /**
    * Whether the ring token had no local entries when this node acquired it. If so, all records can be pulled from the
