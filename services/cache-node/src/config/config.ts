@@ -88,7 +88,7 @@ export const variables = Type.Object({
   RINGHOLD_TLS_CERT: Type.Optional(
     Type.String({
       description:
-        'Path of the TLS certificate (PEM). Enables TLS on both ports. Reloaded when the file changes (default: none)',
+        'Path of the TLS certificate (PEM). Enables TLS on all ports. Reloaded when the file changes (default: none)',
     }),
   ),
   RINGHOLD_TLS_KEY: Type.Optional(
