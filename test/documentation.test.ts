@@ -112,7 +112,15 @@ test('the commands in shell blocks find the CLI in a fresh clone', async (t) => 
     ...manual.filter((name) => name !== 'production.md').map((name) => `docs/${name}`),
   ]) {
     const blocks = readFileSync(join(root, page), 'utf8').match(/^```sh$.*?^```/gms) ?? []
-    t.strictSame(blocks.join('\n').match(/^ringhold .*/gm), null, `${page}: write npx ringhold`)
+    t.strictSame(blocks.join('\n').match(/^ringhold .*/gm), null, `${page}: write npx @ringhold/cli`)
+  }
+})
+
+test('a page prints `npx ringhold` only after it has installed the CLI', async (t) => {
+  // In any other folder, npx would download a package of that name, which is not ours.
+  for (const page of pages.filter((name) => !/^(docs\/internals\/|CHANGELOG)/.test(name))) {
+    const [before, after] = readFileSync(join(root, page), 'utf8').split(/npx\s+ringhold/)
+    if (after !== undefined) t.match(before, /npm ci|npm install .*@ringhold\/cli/, `${page}: write npx @ringhold/cli`)
   }
 })
 

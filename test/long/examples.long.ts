@@ -4,8 +4,9 @@
  *
  * A block under `<!-- runs as printed -->` is a complete `sh`, `js` or `python` program. A `js` block under
  * `<!-- runs with a client -->` is a fragment that gets a connected client named `cache`, with an empty cache.
+ * The tutorial's blocks form one project, which has its own test.
  */
-import { execFile } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { basename, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
@@ -13,7 +14,7 @@ import t, { type Test, test } from 'tap'
 import { isFree } from '#support/free-ports.js'
 import { plainNode } from '#support/plain-node.js'
 import { requirePrograms } from '#support/programs.js'
-import { patienceMs } from '#support/until.js'
+import { patienceMs, until } from '#support/until.js'
 import { npmStart } from './npm-start.ts'
 
 const run = promisify(execFile)
@@ -99,6 +100,31 @@ test("the README's commands for curl and redis-cli and its SDK example run as pr
   const [redisCli] = /(?<=`)redis-cli [^`]+/.exec(readme) ?? []
   examples.push({ page: 'README.md', language: 'sh', text: `${redisCli} # → hello` })
   for (const example of examples) await check(t, example)
+})
+
+test("the tutorial's service answers as printed, and passes its test", { timeout: 3 * patienceMs }, async (t) => {
+  const page = 'docs/tutorial.md'
+  const tutorial = await readFile(join(root, page), 'utf8')
+  const cwd = join(folder, 'shop')
+  await mkdir(cwd, { recursive: true })
+  await writeFile(join(cwd, 'tsconfig.json'), /```json\n(.*?)```/s.exec(tutorial)?.[1] ?? '')
+  for (const [, name = '', code = ''] of tutorial.matchAll(/```ts\n\/\/ (\S+)\n(.*?)```/gs))
+    await writeFile(join(cwd, name), fleet.moved(code))
+  const options = { cwd, env: { ...fleet.env, RINGHOLD_NODES: undefined, PORT: '0' }, timeout: patienceMs }
+  await run(join(root, 'node_modules/.bin/tsc'), [], options)
+
+  const server = spawn(process.execPath, ['dist/server.js'], { ...options, stdio: ['ignore', 'pipe', 'inherit'] })
+  t.teardown(() => server.kill())
+  let output = ''
+  server.stdout.setEncoding('utf8').on('data', (text) => (output += text))
+  await until(() => output.includes('\n'), "the service's address")
+  const [, requests = ''] = /```sh\n(curl .*?)```/s.exec(tutorial) ?? []
+  t.match(requests, '→')
+  await check(t, { page, language: 'sh', text: requests.replaceAll(':3000', `:${new URL(output.trim()).port}`) })
+
+  const { stdout, stderr } = await run(process.execPath, ['--test-reporter=tap', 'dist/shop.test.js'], options)
+  t.match(stdout, /^# pass 4$/m)
+  t.notMatch(stderr, /RingholdWarning/)
 })
 
 test('the examples in the docs run as printed', { timeout: 5 * patienceMs }, async (t) => {
