@@ -209,7 +209,11 @@ const commandFrames: Row = async ({ fleet, viewer, cache }) => {
   const hedged = encoded([{ type: 'get', ...place(cache, 'absent') }], true)
   const others = Object.entries(frames).map(([name, frameOf]) => [encoded([frameOf(cache)]), name === 'batch'] as const)
   for (const [body, isBatch] of [[hedged, false] as const, ...others]) {
-    const reply = await send(fleet.nodes[0].clientUrl, { method: 'POST', path: '/v1/commands', headers, body })
+    // A replica declines hedged reads while it has no permit, which depends on timing.
+    const reply = await until(async () => {
+      const each = await send(fleet.nodes[0].clientUrl, { method: 'POST', path: '/v1/commands', headers, body })
+      return body === hedged && textOf(decoded(each.body)).includes('"held"') ? undefined : each
+    }, 'the node has answered')
     replies.push(reply.status, decoded(reply.body, isBatch))
   }
   return replies
