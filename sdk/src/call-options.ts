@@ -45,7 +45,10 @@ export interface NearCacheOptions {
    * 67,108,864 (64 MiB).
    */
   readonly bytesMax?: number | undefined
-  /** Milliseconds after which a value is revalidated by its version, even without an invalidation. Default: 60,000. */
+  /**
+   * Milliseconds after which a value is revalidated by its version, even without an invalidation. With 0, every read
+   * asks the node, so no value is ever stale, and an unchanged one is neither transferred nor parsed. Default: 60,000.
+   */
   readonly ttlMs?: number | undefined
 }
 

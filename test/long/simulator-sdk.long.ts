@@ -22,3 +22,10 @@ test(`generated outages cost a client with failOpen only its hits (SEED=${seed})
   for (let each = first; each < first + outagePlans; each++)
     t.strictSame((await runOutages(each)).oracle.breaches, [], `SIM_SEED=${each} npm test -- sim/sdk/outages`)
 })
+
+test(`a near cache with ttlMs 0 passes the checks of plain reads (SEED=${seed})`, { timeout }, async (t) => {
+  for (let each = first; each < first + faultPlans; each++) {
+    const { oracle } = await (each % 3 === 0 ? runPlan(planOf(each), true) : runOutages(each, true))
+    t.strictSame(oracle.breaches, [], `seed ${each}`)
+  }
+})

@@ -7,6 +7,9 @@
  *                                                   ├─► new value ─► cache it, if the node will send invalidations
  *                                                   └─► miss      ─► remove the entry
  *
+ * With `ttlMs: 0`, every get takes the lower path, and subscribes to no invalidations. The node's reply is then the
+ * result, as for a plain read, and the near cache only supplies the value that the node has left out.
+ *
  * Once it is full, it admits only the values of keys that were also read recently (doorkeeper.ts).
  */
 import { LRUCache } from 'lru-cache'
@@ -62,6 +65,7 @@ export class NearCache {
   readonly #dependencies: NearCacheDependencies
   readonly #entries: LRUCache<string, NearEntry>
   readonly #doorkeeper: Doorkeeper
+  readonly #checksEveryRead: boolean
 
   constructor(name: string, settings: NearCacheSettings, dependencies: NearCacheDependencies) {
     this.#name = name
@@ -69,6 +73,7 @@ export class NearCache {
     this.#dependencies = dependencies
     this.#entries = new LRUCache({ maxSize: settings.bytesMax })
     this.#doorkeeper = new Doorkeeper(settings.bytesMax)
+    this.#checksEveryRead = settings.ttlMs === 0
   }
 
   get entries(): number {
@@ -98,6 +103,7 @@ export class NearCache {
   }
 
   #find(key: string): NearEntry | undefined {
+    if (this.#checksEveryRead) return undefined
     const kept = this.#entries.get(key)
     if (kept === undefined || !this.#isValid(kept, this.#dependencies.runtime.now())) return undefined
     this.hits++
@@ -138,10 +144,11 @@ export class NearCache {
 
   /** Counts a miss, and returns the `watch` field for the get that fetches the key. */
   watch(key: string): Watching {
+    this.misses++
+    if (this.#checksEveryRead) return new VersionCheck(this.#entries.get(key))
     const requestedMs = this.#dependencies.runtime.now()
     const kept = this.#entries.peek(key)
     const isKnown = kept !== undefined && kept.expiresMs > requestedMs
-    this.misses++
     return new PendingGet(isKnown ? kept : undefined, {
       requestedMs,
       logicalTime: this.#dependencies.all.logicalTime,
@@ -151,7 +158,7 @@ export class NearCache {
   /** Wraps a result decoder so that each reply updates the near cache before it is decoded. */
   caching<R>({ read, whenUnreachable }: ResultDecoder<GetCommand, R>): ResultDecoder<GetCommand, R> {
     return {
-      read: (outcome, command) => read(this.#applyReply(outcome, command.key, command.watch as PendingGet), command),
+      read: (outcome, command) => read(this.#applyReply(outcome, command), command),
       whenUnreachable,
     }
   }
@@ -169,14 +176,34 @@ export class NearCache {
   }
 
   /** Updates the near cache from a node's reply, and returns the hit or miss that the caller should see. */
-  #applyReply(outcome: Hit | Miss, key: string, { kept, heardBy, requested }: PendingGet): Hit | Miss {
+  #applyReply(outcome: Hit | Miss, { key, watch }: GetCommand): Hit | Miss {
     if (!(outcome instanceof ReceivedHit)) {
       this.#entries.delete(key)
       return outcome
     }
+    return this.#checksEveryRead
+      ? this.#applyChecked(outcome, key, watch as VersionCheck)
+      : this.#applyWatched(outcome, key, watch as PendingGet)
+  }
+
+  #applyChecked(outcome: ReceivedHit, key: string, { kept }: VersionCheck): Hit {
+    if (outcome.isKnown && kept !== undefined) {
+      this.unchanged++
+      return kept.completing(outcome)
+    }
+    const size = sizeOf(key, outcome)
+    const isKept = outcome.stream !== undefined && this.#admits(key, size)
+    const entry = isKept || isSharedType(outcome.contentType) ? this.#entryOf(keptOf(outcome).hit, key) : undefined
+    if (entry === undefined) return outcome
+    entry.stream = outcome.stream as InvalidationStream | undefined
+    if (isKept) this.#keep(key, entry, size)
+    return entry.completing(outcome)
+  }
+
+  #applyWatched(outcome: ReceivedHit, key: string, { kept, heardBy, requested }: PendingGet): Hit | Miss {
     const { hit, isMissing } = keptOf(outcome)
     const isFresh = !isMissing && (hit.ttlMs === undefined || hit.ttlMs > 0)
-    const size = entryBytes + key.length + outcome.end - outcome.at
+    const size = sizeOf(key, outcome)
     const isKept = isFresh && outcome.isWatched && heardBy !== undefined && (outcome.isKnown || this.#admits(key, size))
     if (!isKept && !outcome.isKnown && !isSharedType(hit.contentType)) return outcome
     const present = outcome.isKnown ? kept : isFresh ? this.#entryOf(hit, key) : undefined
@@ -193,9 +220,13 @@ export class NearCache {
     }
     heardBy.pollIfDue(this.#dependencies.runtime.now())
     present.renew({ ...requested, stream: heardBy }, hit.ttlMs, this.settings.ttlMs)
-    // The key is copied, because V8 keeps the whole string from which it may have been cut.
-    if (!outcome.isKnown) this.#entries.set(Buffer.from(key).toString(), present, { size })
+    if (!outcome.isKnown) this.#keep(key, present, size)
     return present
+  }
+
+  #keep(key: string, entry: NearEntry, size: number): void {
+    // The key is copied, because V8 keeps the whole string from which it may have been cut.
+    this.#entries.set(Buffer.from(key).toString(), entry, { size })
   }
 
   #admits(key: string, size: number): boolean {
@@ -214,6 +245,29 @@ export class NearCache {
     } catch {
       return undefined
     }
+  }
+}
+
+function sizeOf(key: string, { at, end }: ReceivedHit): number {
+  return entryBytes + key.length + end - at
+}
+
+/**
+ * The state of a get in flight with `ttlMs: 0`. Only the node process that has sent the cached value may confirm it,
+ * because two fleets, or the two sides of a network partition, can give one version to different values.
+ */
+class VersionCheck implements Watching {
+  readonly kept: NearEntry | undefined
+  readonly isVersionOnly = true
+  heardBy: InvalidationStream | undefined = undefined
+
+  constructor(kept: NearEntry | undefined) {
+    this.kept = kept
+  }
+
+  get version(): Version {
+    const { kept, heardBy } = this
+    return heardBy !== undefined && kept?.stream?.sharesNodeWith(heardBy) ? kept.version : 0
   }
 }
 
@@ -294,6 +348,11 @@ export class NearEntry implements Hit {
     return this.expiresMs === Number.POSITIVE_INFINITY
       ? undefined
       : Math.max(0, Math.ceil(this.expiresMs - this.#runtime.now()))
+  }
+
+  /** Returns a node's reply with this entry's value. Like the reply, it is valid only until the next one is read. */
+  completing({ contentType, version, ttlMs, tags }: Hit): Hit & { readonly decoded: unknown } {
+    return { type: 'hit', contentType, version, ttlMs, tags, value: this.value, decoded: this.decoded }
   }
 
   /**

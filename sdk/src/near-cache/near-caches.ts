@@ -170,6 +170,6 @@ function nearCacheSettingsOf(options: NearCacheOptions): NearCacheSettings {
   if (!Number.isInteger(bytesMax) || bytesMax < 1 || bytesMax > bytesMaxMax) {
     throw badOption(`\`nearCache.bytesMax\` must be an integer from 1 to ${bytesMaxMax}, not ${String(bytesMax)}`)
   }
-  checkTtlMs(ttlMs, Date.now)
+  if (ttlMs !== 0) checkTtlMs(ttlMs, Date.now)
   return { bytesMax, ttlMs }
 }

@@ -282,6 +282,8 @@ export class ReceivedHit implements Hit {
   isWatched = false
   /** Whether the node omitted the value because the client already has this version. */
   isKnown = false
+  /** The invalidation stream of the connection that has received the hit, if it has one. */
+  stream: object | undefined = undefined
   /** The buffer that contains the value, from offset `at` up to `end`. */
   bytes: Uint8Array = nothing
   at = 0

@@ -64,7 +64,8 @@ export function writeCommand(writer: FrameWriter, command: Command<string | Uint
   if (typed !== undefined) writeOperation(writer, command, typed.request, sending)
   else if (command.type === 'get') {
     const version = command.watch?.heardBy === undefined ? undefined : command.watch.version
-    const watch = (version === undefined ? 0 : frameFlags.watch) | (version ? frameFlags.version : 0)
+    const subscribes = version !== undefined && !command.watch?.isVersionOnly
+    const watch = (subscribes ? frameFlags.watch : 0) | (version ? frameFlags.version : 0)
     const { leasing } = sending
     const lease = leasing === undefined ? 0 : frameFlags.lease
     const flags = direct | watch | lease | hedgeFlags(command, sending) | (command.isWhole ? frameFlags.hitTags : 0)

@@ -106,6 +106,8 @@ export interface Watching {
    * undefined, the get does not subscribe.
    */
   heardBy: object | undefined
+  /** Whether the get sends its version without subscribing, because the client revalidates on every read. */
+  readonly isVersionOnly?: boolean
 }
 
 /** The value type that goes with a key type. Nodes use only bytes, while clients can also use strings. */

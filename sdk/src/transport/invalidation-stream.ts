@@ -40,6 +40,8 @@ export class InvalidationStream {
   lastGapAt = 0
   readonly #near: InvalidationListener
   readonly #poll: (id: number) => void
+  /** The name of the node, from the handshake until the connection ends. */
+  #node: string | undefined
   #number = 0
   /**
    * The state of the latest poll for missed invalidations: its ID, its send time, and whether its reply is outstanding.
@@ -54,6 +56,15 @@ export class InvalidationStream {
   constructor(near: InvalidationListener, poll: (id: number) => void) {
     this.#near = near
     this.#poll = poll
+  }
+
+  begin(node: string): void {
+    this.#node = node
+  }
+
+  /** Returns whether both connections are open and lead to the same node. */
+  sharesNodeWith(other: InvalidationStream): boolean {
+    return this.#node !== undefined && this.#node === other.#node
   }
 
   /**
@@ -94,6 +105,7 @@ export class InvalidationStream {
    * again without revalidation.
    */
   end(): void {
+    this.#node = undefined
     this.lastGapAt = Number.POSITIVE_INFINITY
   }
 }

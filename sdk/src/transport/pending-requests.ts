@@ -34,6 +34,8 @@ export interface PendingRequestsOptions {
   readonly onPong?: () => void
   /** Called with each invalidation message for the client's near caches. */
   readonly onInvalidation?: (news: News) => void
+  /** The connection's invalidation stream, which each hit names as its origin. */
+  readonly invalidations?: object | undefined
   /** Called with the node's hello frame. */
   readonly onHello?: ((hello: Hello) => void) | undefined
 }
@@ -54,6 +56,7 @@ export class PendingRequests {
 
   constructor(options: PendingRequestsOptions) {
     this.#options = options
+    this.#hit.stream = options.invalidations
     const frameBytesMax = options.valueBytesMax + frameOverheadBytesMax
     this.#reader = new FrameReader({ frameBytesMax, fault: 'RINGHOLD_BAD_REPLY' })
   }

@@ -120,9 +120,11 @@ export class Stream {
     this.#window = new SendWindow(options.roundTripMs ?? 0)
     this.#pending = new PendingRequests({
       valueBytesMax: options.limits.valueBytesMax,
+      invalidations: this.#invalidations,
       onRing: options.onRing,
       onHello: (hello) => {
         this.#capabilities = hello.knows
+        this.#invalidations?.begin(hello.name)
         this.#isCurrent = (hello.knows & allCapabilities) === allCapabilities
         this.#resume()
         options.onHello?.(hello)

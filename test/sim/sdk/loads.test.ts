@@ -14,6 +14,7 @@ const routings = {
   direct: {},
   forwarded: { routing: 'forwarded', nodes: clientUrlOf('node-1') },
   'with a near cache': { nearCache: {} },
+  'with a near cache that checks every read': { nearCache: { ttlMs: 0 } },
 } as const satisfies Record<string, Partial<RingholdOptions>>
 
 /** A data source that records its queries. */

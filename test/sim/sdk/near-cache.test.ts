@@ -1,6 +1,7 @@
-/** The admission to the full near cache of a real client. Virtual time makes its hits exact. */
+/** The near cache of a real client. Virtual time makes its hits exact. */
 import { test } from 'tap'
 import { Doorkeeper, generationKeysMax } from '#sdk/near-cache/doorkeeper.js'
+import { runOutages } from './outages.ts'
 import { simulate } from './sdk-world.ts'
 
 const keysOf = (prefix: string, length: number) => Array.from({ length }, (_, at) => `${prefix}${100 + at}`)
@@ -45,4 +46,54 @@ test('the doorkeeper of a very large near cache forgets keys at its limit', asyn
   const doorkeeper = new Doorkeeper(2 ** 40)
   for (let at = 0; at <= 2 * generationKeysMax; at++) doorkeeper.admits(2 * at, 300)
   t.strictSame([doorkeeper.admits(2 * generationKeysMax, 300), doorkeeper.admits(0, 300)], [true, false])
+})
+
+test('with ttlMs 0, every read gives the result of a plain read, and shares an unchanged value', async (t) => {
+  const { oracle } = await simulate({ seed: 1, nodes: 1, copies: 1, latencyMs: [3, 3] }, async (world) => {
+    const run = async () => {
+      const { cache, engine } = await world.connect({ nearCache: { ttlMs: 0 }, streams: 2 })
+      const plain = (await world.connect()).cache
+      await cache.get('opens the connection')
+      const steps = {
+        set: () => plain.set('key', value, { ttlMs: 60_000, tags: ['tag'] }),
+        touch: () => plain.touch('key', { ttlMs: 30_000 }),
+        invalidateTag: () => plain.invalidateTag('tag'),
+        bytes: () => plain.set('key', Buffer.from('bytes')),
+        null: () => plain.set('key', null),
+        delete: () => plain.delete('key'),
+        'a cached miss': () => plain.getOrSet('key', () => undefined, { missingTtlMs: 500 }),
+        expiry: () => world.time.sleep(500),
+        load: () => plain.getOrSet('key', () => value, { ttlMs: 500, staleMs: 60_000 }),
+        staleness: () => world.time.sleep(500),
+      }
+      for (const [name, step] of Object.entries(steps)) {
+        await step()
+        for (const read of ['first', 'second']) {
+          const [found, wanted] = await Promise.all([cache.lookup('key'), plain.lookup('key')])
+          t.strictSame(found, wanted, `the ${read} read after ${name}`)
+        }
+      }
+      const reload = () => world.time.sleep(100).then(() => ({ rows: [] }))
+      t.strictSame(await cache.getOrSet('key', reload, { ttlMs: 500, staleMs: 60_000 }), value, 'a stale value')
+
+      await plain.set('shared', value)
+      const first = await cache.get<typeof value>('shared')
+      const [before, { logicalTime }] = [engine.stats().nearCache, engine.near]
+      const reads = [cache.get('shared'), cache.getMany(['shared']), cache.getOrSetMany(['shared'], () => [])]
+      for (const each of (await Promise.all(reads)).flat()) t.equal(each, first)
+      t.ok(Object.isFrozen(first?.rows[0]))
+      t.match(engine.stats().nearCache, { hits: 0, unchanged: before.unchanged + reads.length })
+      await plain.delete('shared')
+      t.equal(await cache.get('shared'), undefined)
+      t.equal(engine.near.logicalTime, logicalTime, 'the node sends no invalidation')
+    }
+    await world.time.until(run())
+  })
+  t.strictSame(oracle.breaches, [])
+})
+
+test('with ttlMs 0, no removed value is served around an outage', async (t) => {
+  const { oracle, applications } = await runOutages(3, true)
+  t.strictSame(oracle.breaches, [])
+  t.ok(applications.some(({ engine }) => engine.stats().nearCache.unchanged > 0))
 })

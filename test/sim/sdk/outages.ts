@@ -24,7 +24,8 @@ interface Row {
   floor: number
 }
 
-export function runOutages(seed: number): Promise<SdkWorld> {
+/** With `isChecked`, all clients have a near cache with `ttlMs: 0`, which gets no second. */
+export function runOutages(seed: number, isChecked = false): Promise<SdkWorld> {
   const random = streamOf(seed, 'outages')
   const latencyMs = oneOf(random, [
     [0.1, 0.5],
@@ -32,7 +33,7 @@ export function runOutages(seed: number): Promise<SdkWorld> {
     [1, 20],
   ] as const)
   return simulate({ seed, nodes: 1 + (seed % 3), copies: 2, latencyMs }, (world) =>
-    world.time.until(new Shop(world, random).run()),
+    world.time.until(new Shop(world, random, isChecked).run()),
   )
 }
 
@@ -40,16 +41,19 @@ class Shop {
   readonly #world: SdkWorld
   readonly #random: Random
   readonly #rows: Row[] = []
+  readonly #isChecked: boolean
   #isOpen = true
 
-  constructor(world: SdkWorld, random: Random) {
+  constructor(world: SdkWorld, random: Random, isChecked: boolean) {
+    this.#isChecked = isChecked
     this.#world = world
     this.#random = random
   }
 
   async run(): Promise<void> {
     const [world, random] = [this.#world, this.#random]
-    for (const options of [{ nearCache: {} }, {}, { routing: 'forwarded' }] as const) {
+    for (const own of [{ nearCache: {} }, {}, { routing: 'forwarded' }] as const) {
+      const options = this.#isChecked ? { ...own, nearCache: { ttlMs: 0 } } : own
       const owner = await world.connect({ ...options, failOpen: true, timeoutMs: oneOf(random, [500, 2_000, 6_000]) })
       for (let at = 0; at < 5; at++)
         this.#rows.push({ key: `${owner.name}:${at}`, owner, value: 0, ownFloor: 0, floor: 0 })
@@ -116,7 +120,7 @@ class Shop {
     row.ownFloor = value
     void (async () => {
       while (engine.lateDeletes.size > 0) await this.#world.time.sleep(50)
-      await this.#world.time.sleep(staleMsMax)
+      if (!this.#isChecked) await this.#world.time.sleep(staleMsMax)
       row.floor = Math.max(row.floor, value)
     })()
     if (this.#random() < 0.3) await this.#timed(owner, () => cache.set(key, value, { tags: [key] }))

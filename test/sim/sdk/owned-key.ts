@@ -151,7 +151,8 @@ export class OwnedKey {
     const { world, isHealthy } = this.#calls
     const isOwner = reader === this.owner
     if (isOwner && isHealthy) return this.#writes.length
-    const lagMs = !isOwner && reader.engine.settings.nearCache !== undefined ? staleMsMax * driftMax : 0
+    const { nearCache } = reader.engine.settings
+    const lagMs = !isOwner && nearCache !== undefined && nearCache.ttlMs !== 0 ? staleMsMax * driftMax : 0
     const unfinished = this.#writes.findIndex(({ endedMs }) => endedMs > world.now - lagMs)
     const ended = unfinished < 0 ? this.#writes : this.#writes.slice(0, unfinished)
     return isOwner ? ended.length : ended.findLastIndex(({ isAcknowledged }) => isAcknowledged) + 1

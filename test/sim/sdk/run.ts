@@ -26,10 +26,12 @@ const mixes: readonly (readonly (StepName | 'get')[])[] = [
   ['set', 'set ifAbsent', 'increment', 'getAndTouch', 'take', 'delete', 'delete failOpen', 'get', 'get'],
 ]
 
-export function runPlan(plan: SdkPlan): Promise<SdkWorld> {
+/** With `isChecked`, all clients have a near cache with `ttlMs: 0`, and must pass the checks of plain reads. */
+export function runPlan(plan: SdkPlan, isChecked = false): Promise<SdkWorld> {
   return simulate(plan, async (world) => {
     const options = [{ nearCache: {} }, { streams: plan.streams }, { routing: 'forwarded' as const }]
-    for (const each of options) await world.time.until(world.connect(each))
+    for (const each of options)
+      await world.time.until(world.connect(isChecked ? { ...each, nearCache: { ttlMs: 0 } } : each))
     for (const [number, faults] of plan.rounds.entries())
       if (world.oracle.breaches.length === 0) await world.time.until(new Round(world, number, faults).run())
     for (const { engine } of world.applications) {

@@ -28,7 +28,7 @@ test('while an invalidation waits', async (t) => {
         await time.until(client.engine.destroy())
       })
 
-    for (const options of [{}, { nearCache: {} }, { routing: 'forwarded' }] as const) {
+    for (const options of [{}, { nearCache: {} }, { nearCache: { ttlMs: 0 } }, { routing: 'forwarded' }] as const) {
       await scenario(
         `reads miss the covered entries at once, and find the others (${JSON.stringify(options)})`,
         async (t, client, cache) => {
