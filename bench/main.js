@@ -23,6 +23,7 @@ const benchmarks = new Map([
     'store',
     ['dist/store/main.js', "the store's memory, pauses and hit ratio", '--expose-gc', '--max-old-space-size=8000'],
   ],
+  ['web-service', ['web-service/main.js', 'the pages per second of a Fastify process with each client']],
 ])
 
 /** The benchmarks that earlier versions had, each with the command that comes closest to it. */

@@ -4,30 +4,17 @@
  * which keep two copies.
  */
 import { fork } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { hasLibrary } from '../peers/libraries.js'
 import { killOnExit, replyOf } from '../peers/processes.js'
-import { redisVersion, startRedis, startRedisPair } from '../peers/redis-cluster.js'
+import { redisVersion } from '../peers/redis-cluster.js'
 import { aligned } from '../peers/report.js'
-import { startNodes } from '../peers/servers.js'
 import { median } from '../peers/statistics.js'
 import { clients } from './clients.js'
 import { readOptions, workloadOf } from './options.js'
+import { canRun, starts } from './servers.js'
 
 const mebibyte = 2 ** 20
 const options = readOptions()
 const { warmUp, rounds } = workloadOf(options)
-const folder = mkdtempSync(join(tmpdir(), 'ringhold-bench-'))
-process.on('exit', () => rmSync(folder, { recursive: true, force: true }))
-for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
-
-const starts = {
-  fleet: () => startNodes(3, { copies: 2, hasSecret: true, memory: '1GiB' }),
-  cluster: () => startRedis(3, { copies: 2, folder }),
-  pair: () => startRedisPair(folder),
-}
 const workload = options.trace ?? `${options.keys} keys with a skew of ${options.skew}`
 console.log(`Node ${process.version}, ${redisVersion() ?? 'neither Valkey nor Redis'}; ${workload}`)
 console.log(`${warmUp.length} requests for objects of ${options.size} bytes, from ${options.processes} processes`)
@@ -40,14 +27,6 @@ const titles = ['client', 'requests/s', 'application µs', 'server µs', 'MiB pe
 console.log(`\n${aligned([titles, ...sides.map(rowOf)])}\n`)
 console.log('Rates and CPU times per request are medians of the rounds. Memory is the resident size at the end.')
 process.exit()
-
-function canRun(client) {
-  const { needs } = clients[client]
-  if (needs === undefined) return true
-  const missing = redisVersion() === undefined ? 'Valkey or Redis' : hasLibrary(needs) ? undefined : needs
-  if (missing !== undefined) console.log(`skipping ${client}: ${missing} is not installed; see bench/README.md`)
-  return missing === undefined
-}
 
 async function start(client) {
   const { size: valueBytes, near, processes, concurrency } = options

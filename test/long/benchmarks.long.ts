@@ -24,6 +24,7 @@ const benchmarks = {
   scripts: [],
   sizes: ['5000'],
   store: ['--quick', '--only=memory,flood'],
+  'web-service': ['--rounds', '1', '--seconds', '0.05', '--warm-up', '0.05'],
 }
 
 for (const [name, words] of Object.entries(benchmarks)) {

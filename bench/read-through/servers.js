@@ -1,0 +1,27 @@
+/** Starts the servers of the clients in clients.js. Each kind keeps two copies. */
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { hasLibrary } from '../peers/libraries.js'
+import { redisVersion, startRedis, startRedisPair } from '../peers/redis-cluster.js'
+import { startNodes } from '../peers/servers.js'
+import { clients } from './clients.js'
+
+const folder = mkdtempSync(join(tmpdir(), 'ringhold-bench-'))
+process.on('exit', () => rmSync(folder, { recursive: true, force: true }))
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
+
+export const starts = {
+  fleet: () => startNodes(3, { copies: 2, hasSecret: true, memory: '1GiB' }),
+  cluster: () => startRedis(3, { copies: 2, folder }),
+  pair: () => startRedisPair(folder),
+}
+
+/** Returns whether a client's servers and library are installed, and prints the reason if not. */
+export function canRun(client) {
+  const { needs } = clients[client]
+  if (needs === undefined) return true
+  const missing = redisVersion() === undefined ? 'Valkey or Redis' : hasLibrary(needs) ? undefined : needs
+  if (missing !== undefined) console.log(`skipping ${client}: ${missing} is not installed; see bench/README.md`)
+  return missing === undefined
+}

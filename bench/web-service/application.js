@@ -1,0 +1,60 @@
+/**
+ * The Fastify process of a shop. A page reads a session, the shop's settings, a product and ten teasers through the
+ * cache, and 1 % of the pages invalidate their product. Sessions never come from a cache inside the process.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import Fastify from 'fastify'
+import { host } from '../peers/processes.js'
+import { rowsOf } from '../peers/scenarios.js'
+import { clients } from '../read-through/clients.js'
+
+const queryMs = 2
+const products = 5_000
+const users = 2_000
+const teasers = 10
+const smallBytes = 500
+
+const { client, ports, pages } = JSON.parse(process.argv[2])
+const catalog = await clients[client].connect({ ports, nearEntries: 20_000 })
+const sessions = (await catalog.remote?.()) ?? catalog
+const app = Fastify()
+
+await readManyShapes()
+for (const [page, { settingsBytes, productBytes }] of Object.entries(pages)) {
+  const [loadSmall, loadSettings, loadProduct] = [smallBytes, settingsBytes, productBytes].map(loaderOf)
+  app.get(`/${page}`, async () => {
+    const key = `${process.pid}:${page}:${popularId()}`
+    const keys = Array.from({ length: teasers }, () => `${process.pid}:teaser:${popularId()}`)
+    const session = await sessions.read(`${process.pid}:session:${Math.floor(Math.random() * users)}`, loadSmall)
+    const [settings, product, related] = await Promise.all([
+      catalog.read(`${process.pid}:${page}:settings`, loadSettings),
+      catalog.read(key, loadProduct),
+      catalog.readMany(keys, loadSmall),
+    ])
+    if (product.key !== key || related.some((teaser, at) => teaser.key !== keys[at]))
+      throw new Error(`${client} returned the value of another key`)
+    if (Math.random() < 0.01) await catalog.invalidate(key)
+    return { user: session.key, shop: settings.key, product: product.rows[0], related: related.map((each) => each.key) }
+  })
+}
+await app.listen({ host, port: 0 })
+process.on('disconnect', () => process.exit())
+process.send(app.server.address().port)
+
+/** Draws a product with a Zipf distribution. */
+function popularId() {
+  return Math.floor(products ** Math.random())
+}
+
+function loaderOf(bytes) {
+  const rows = rowsOf(bytes)
+  return (key) => sleep(queryMs, { key, rows })
+}
+
+/** A real application reads many shapes of object, which makes V8 compile slower code for a client's generic parts. */
+async function readManyShapes() {
+  for (let shape = 0; shape < 24; shape++) {
+    const load = async () => ({ [`list${shape}`]: Array.from({ length: 80 }, (_, at) => ({ [`name${shape}`]: at })) })
+    for (let round = 0; round < 10; round++) await catalog.read(`${process.pid}:shape:${shape}`, load)
+  }
+}
