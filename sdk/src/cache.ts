@@ -64,7 +64,6 @@ import {
 } from './loading/get-or-set.ts'
 import { type LockContext, type LockOptions, type LockResult, withLock } from './locking/with-lock.ts'
 import { checkOptions, type Method } from './method-options.ts'
-import type { NearCache } from './near-cache/near-cache.ts'
 import type { CollectionOptions } from './operations/collection.ts'
 import type { FieldsOf, FieldTypes, NumberFieldsOf } from './operations/field-types.ts'
 import { Hash } from './operations/hash.ts'
@@ -281,11 +280,22 @@ export class Cache<Value = unknown> {
     const { near } = this.#context
     if (near === undefined || settings.signal?.aborted)
       return this.#executeMany(requested, commands, { settings, onProgress, ...decoder })
-    const given = new Map(commands.map(({ key }, at) => [key, requested[at] as string]))
-    return getManyNear(near, commands, decoder, (missing, caching) => {
-      const missingKeys = missing.map(({ key }) => given.get(key) as string)
-      const doneBefore = commands.length - missing.length
-      return this.#executeMany(missingKeys, missing, { settings, onProgress, doneBefore, ...caching })
+    const found = near.findAll(commands.map(({ key }) => key))
+    const merged = (answers: readonly unknown[]) => {
+      let next = 0
+      return found.map((entry, at) => (entry ? decoder.read(entry, commands[at] as GetCommand) : answers[next++]) as T)
+    }
+    if (onProgress === undefined && !found.includes(undefined)) {
+      this.#engine.begin()
+      return Promise.resolve(merged([]))
+    }
+    const isMissing = (_: unknown, at: number) => found[at] === undefined
+    const missing = commands.filter(isMissing).map((command) => near.watchedGet(command))
+    const options = { settings, onProgress, doneBefore: commands.length - missing.length, ...near.caching(decoder) }
+    return this.#executeMany(requested.filter(isMissing), missing, options).then(merged, (error) => {
+      throw error instanceof RingholdPartialError
+        ? new RingholdPartialError(error.failures, merged(error.values))
+        : error
     })
   }
 
@@ -634,33 +644,5 @@ export class Cache<Value = unknown> {
     const error = new RingholdPartialError(failed, values)
     for (const failure of failures.values()) if (isAwaited && !failure.retryable) throw error
     return this.#engine.failOpen(error, answers, { ack: isAwaited ? 'all' : 'none', failOpen })
-  }
-}
-
-/** Sends a batch of gets to the fleet. */
-type FetchBatch<R> = (commands: readonly GetCommand[], decoder: ResultDecoder<GetCommand, R>) => Promise<readonly R[]>
-
-/** Serves gets from a near cache where possible, and fetches the remaining keys from the fleet in one batch. */
-export async function getManyNear<R>(
-  near: NearCache,
-  commands: readonly GetCommand[],
-  decoder: ResultDecoder<GetCommand, R>,
-  fetchBatch: FetchBatch<R>,
-): Promise<R[]> {
-  const found = near.findAll(commands.map(({ key }) => key))
-  const missing = commands.filter((_, at) => found[at] === undefined)
-  const mergeResults = (answers: readonly unknown[]) => {
-    const next = answers.values()
-    return found.map(
-      (cached, at) => (cached ? decoder.read(cached, commands[at] as GetCommand) : next.next().value) as R,
-    )
-  }
-  try {
-    const requests = missing.map((command) => near.watchedGet(command))
-    return mergeResults(await fetchBatch(requests, near.caching(decoder)))
-  } catch (error) {
-    throw error instanceof RingholdPartialError
-      ? new RingholdPartialError(error.failures, mergeResults(error.values))
-      : error
   }
 }

@@ -23,10 +23,10 @@ import {
   loadDefaultsOf,
 } from '../call-options.ts'
 import { copyOfEncoded, type Encoded, jsonType, lacksCodecFor } from '../codecs/codec.ts'
-import { getWithTagsCommand, listOf } from '../commands.ts'
+import { listOf, storedKeyOf } from '../commands.ts'
 import type { Engine } from '../engine.ts'
 import { checkReturns, checkWrittenKey } from '../likely-mistakes.ts'
-import { frozen } from '../near-cache/near-cache.ts'
+import { frozen, type NearEntry } from '../near-cache/near-cache.ts'
 import { badOption } from '../protocol/bad-option.ts'
 import {
   checkTtlMs,
@@ -130,23 +130,24 @@ export async function getOrSet<T, Args extends unknown[]>(
   if (typeof load !== 'function') throw badOption('`getOrSet` requires a function that loads the value')
   const settings = loadSettingsOf(options, context, () => args)
   const { engine, near } = context
-  const command = getWithTagsCommand(context.target, key)
+  const storedKey = storedKeyOf(key, context.target.limits)
   engine.begin()
-  const decoder = cachedValueDecoder(context)
-  const nearEntry = settings.call.signal?.aborted ? undefined : near?.find(command.key)
-  const found = nearEntry && decoder.read(nearEntry, command)
-  if (context.validator === undefined && isWithin(found, 0)) return valueIn(found) as T
-  const requested: RequestedKey = { key, command, reader: context.loads.enter(command), found }
+  const nearEntry = settings.call.signal?.aborted ? undefined : near?.find(storedKey)
+  const nearValue = sharedValueOf(context, nearEntry)
+  if (nearValue !== undefined) return nearValue as T
+  const requested = enter(context, key, storedKey)
   engine.wholeCalls.enter()
   try {
+    const { local, remote } = decodersOf(context)
     try {
-      const caching = near?.caching(decoder) ?? decoder
-      if (!nearEntry) requested.found = await engine.step(readOf(context, settings, requested), settings.call, caching)
+      requested.found = nearEntry
+        ? local.read(nearEntry, requested.command)
+        : await engine.step(readOf(context, settings, requested), settings.call, remote)
     } catch (error) {
       requested.found = readFailed(engine, error)
     }
     if (context.validator !== undefined) await validate(context.validator, [requested], settings)
-    if (isWithin(requested.found, 0)) return valueIn(requested.found) as T
+    if (isFresh(requested)) return valueIn(requested.found) as T
     const loadOne: LoadRequest['load'] = (_keys, abortable) => load(loadContextOf(abortable))
     const caller = new Caller({ context, settings, load: loadOne, isBatch: false }, requested.reader.enteredAt)
     const values = await caller.valuesOf([requested])
@@ -160,21 +161,78 @@ export async function getOrSet<T, Args extends unknown[]>(
   }
 }
 
+type BatchLoader<T> = (keys: string[], context: LoadContext) => LoadedValues<T> | Promise<LoadedValues<T>>
+
 /** Returns the values of the keys in their order. It loads the missing ones together and stores them. */
 export async function getOrSetMany<T>(
   context: LoadingCache,
   keys: Iterable<string>,
-  loadMissing: (keys: string[], context: LoadContext) => LoadedValues<T> | Promise<LoadedValues<T>>,
+  loadMissing: BatchLoader<T>,
   options: LoadOptions<T, [key: string]>,
 ): Promise<T[]> {
   if (typeof loadMissing !== 'function')
     throw badOption('`getOrSetMany` requires a function that loads the missing values')
   const settings = loadSettingsOf(options, context, (key): [string] => [key])
   const allKeys = listOf(keys, 'keys')
-  const { engine, target } = context
-  const commands = [...new Set(allKeys)].map((key) => ({ key, command: getWithTagsCommand(target, key) }))
+  const { engine, target, near } = context
+  const { distinct, positions } = distinctOf(allKeys)
+  const storedKeys = distinct.map((key) => storedKeyOf(key, target.limits))
   engine.begin()
-  const load: LoadRequest['load'] = (missing, abortable) => {
+  settings.call.signal?.throwIfAborted()
+  const nearEntries = near?.findAll(storedKeys) ?? []
+  const values = distinct.map((_, at) => sharedValueOf(context, nearEntries[at]))
+  if (!values.includes(undefined)) return positions.map((at) => values[at] as T)
+  const begunAt = nextTime()
+  const requested: RequestedKey[] = []
+  for (let at = 0; at < values.length; at++)
+    if (values[at] === undefined) requested.push(enter(context, distinct[at] as string, storedKeys[at] as string))
+  engine.wholeCalls.enter()
+  try {
+    const unshared = nearEntries.filter((_, at) => values[at] === undefined)
+    await readAll(context, settings, requested, unshared)
+    let loaded: ReadonlyMap<string, unknown> | undefined
+    if (!requested.every(isFresh)) {
+      const load = batchLoadOf(context, loadMissing, allKeys)
+      loaded = await new Caller({ context, settings, load, isBatch: true }, begunAt).valuesOf(requested)
+    }
+    let at = -1
+    for (const { key, found } of requested) {
+      at = values.indexOf(undefined, at + 1)
+      values[at] = loaded === undefined ? valueIn(found) : loaded.get(key)
+    }
+    return positions.map((position) => values[position] as T)
+  } finally {
+    for (const each of requested) leave(context, each)
+    engine.wholeCalls.leave()
+  }
+}
+
+/** Returns the keys without repetitions, and the position of each given key among those. */
+function distinctOf(keys: readonly string[]): { distinct: string[]; positions: number[] } {
+  const distinct: string[] = []
+  const seen = new Map<string, number>()
+  const positions = keys.map((key) => {
+    const position = seen.get(key)
+    if (position !== undefined) return position
+    seen.set(key, distinct.length)
+    return distinct.push(key) - 1
+  })
+  return { distinct, positions }
+}
+
+/** Returns the value of a near hit and counts the read, unless the value must first be decoded or validated. */
+function sharedValueOf({ engine, validator }: LoadingCache, entry: NearEntry | undefined): unknown {
+  if (entry?.decoded === undefined || validator !== undefined || entry.contentType === lockType) return undefined
+  engine.reads.noteNearHit()
+  return entry.decoded
+}
+
+function batchLoadOf<T>(
+  { engine, target }: LoadingCache,
+  loadMissing: BatchLoader<T>,
+  allKeys: string[],
+): LoadRequest['load'] {
+  return (missing, abortable) => {
     const onReordered = () => {
       abortable.signal.throwIfAborted()
       engine.events.warn('RINGHOLD_KEYS_REORDERED', reorderedWarning(target.cache))
@@ -187,19 +245,34 @@ export async function getOrSetMany<T>(
       allKeys,
     })
   }
-  const caller = new Caller({ context, settings, load, isBatch: true }, nextTime())
-  const requested = commands.map(
-    ({ key, command }): RequestedKey => ({ key, command, reader: context.loads.enter(command), found: undefined }),
+}
+
+/** Reads each key from its near cache entry or else from the fleet, and stores the result in its `found` field. */
+async function readAll(
+  context: LoadingCache,
+  settings: LoadSettings,
+  keys: readonly RequestedKey[],
+  nearEntries: readonly (NearEntry | undefined)[] | undefined,
+): Promise<void> {
+  const { engine } = context
+  const decoders = decodersOf(context)
+  const remote = keys.filter((requested, at) => {
+    const nearEntry = nearEntries?.[at]
+    if (nearEntry !== undefined) requested.found = decoders.local.read(nearEntry, requested.command)
+    return nearEntry === undefined
+  })
+  const commands = remote.map((requested) => readOf(context, settings, requested))
+  const found = await engine.delayed.inOrder(commands, settings.call, (givenUp) =>
+    engine.stepAll(commands, settingsAfterWait(settings.call, givenUp), decoders.remote),
   )
-  engine.wholeCalls.enter()
-  try {
-    await caller.read(requested)
-    const values = await caller.valuesOf(requested)
-    return allKeys.map((key) => values.get(key) as T)
-  } finally {
-    for (const each of requested) leave(context, each)
-    engine.wholeCalls.leave()
-  }
+  for (let at = 0; at < remote.length; at++) (remote[at] as RequestedKey).found = found[at]
+  if (context.validator !== undefined) await validate(context.validator, keys, settings)
+}
+
+/** Registers a call as a reader of a key, until `leave`. */
+function enter({ target, loads }: LoadingCache, key: string, storedKey: string): RequestedKey {
+  const command: GetCommand = { type: 'get', cache: target.cache, key: storedKey, isWhole: true }
+  return { key, command, reader: loads.enter(command), found: undefined }
 }
 
 /** Returns the get for a key. Among a client's concurrent reads of the key, the first one also requests the lease. */
@@ -280,30 +353,6 @@ class Caller {
     this.#begunAt = begunAt
   }
 
-  /** Reads the keys from the near cache or the fleet, and stores each result in the key's `found` field. */
-  async read(keys: readonly RequestedKey[]): Promise<void> {
-    const { context, settings } = this.#request
-    const { engine, near } = context
-    const decoder = cachedValueDecoder(context)
-    settings.call.signal?.throwIfAborted()
-    const nearEntries = near?.findAll(keys.map(({ command }) => command.key))
-    const remote = keys.filter((requested, at) => {
-      const nearEntry = nearEntries?.[at]
-      if (nearEntry !== undefined) requested.found = decoder.read(nearEntry, requested.command)
-      return nearEntry === undefined
-    })
-    const commands = remote.map((requested) => readOf(context, settings, requested))
-    const onError = (error: unknown) => readFailed(engine, error)
-    const found = await engine.delayed.inOrder(commands, settings.call, (givenUp) =>
-      engine.stepAll(commands, settingsAfterWait(settings.call, givenUp), {
-        ...(near?.caching(decoder) ?? decoder),
-        onError,
-      }),
-    )
-    for (const [at, requested] of remote.entries()) requested.found = found[at]
-    if (context.validator !== undefined) await validate(context.validator, keys, settings)
-  }
-
   /** Returns each key's value: the one that the cache read found if it is usable, and otherwise a newly loaded one. */
   async valuesOf(keys: readonly RequestedKey[]): Promise<ReadonlyMap<string, unknown>> {
     const { context, settings } = this.#request
@@ -325,7 +374,9 @@ class Caller {
           requested.reader = reader
         }
         // Do not read a key again if its node was unreachable, because that would only delay loading it.
-        await this.read(unresolved.filter(({ found }) => found !== 'unreachable'))
+        const reachable = unresolved.filter(({ found }) => found !== 'unreachable')
+        signal?.throwIfAborted()
+        await readAll(context, settings, reachable, context.near?.findAll(reachable.map(({ command }) => command.key)))
       }
     } finally {
       this.#runtime.clearTimeout(this.#softTimer)
@@ -463,6 +514,10 @@ function isWithin(found: Found, staleMs: number): boolean {
   return typeof found === 'object' && found.value !== undefined && found.freshMs > -staleMs
 }
 
+function isFresh({ found }: RequestedKey): boolean {
+  return isWithin(found, 0)
+}
+
 function valueIn(found: Found): unknown {
   return (found as CachedValue).value?.is
 }
@@ -502,15 +557,24 @@ function readFailed(engine: Engine, error: unknown): 'unreachable' {
   return 'unreachable'
 }
 
-const decoders = new WeakMap<LoadingCache, ResultDecoder<GetCommand, Found>>()
+/** The decoders of a cache: for the entries of its near cache, and for the replies of nodes. */
+interface Decoders {
+  readonly local: ResultDecoder<GetCommand, Found>
+  readonly remote: ResultDecoder<GetCommand, Found> & { readonly onError: (error: unknown) => Found }
+}
 
-function cachedValueDecoder(context: LoadingCache): ResultDecoder<GetCommand, Found> {
-  let decoder = decoders.get(context)
-  if (decoder === undefined) {
-    decoder = newDecoder(context)
-    decoders.set(context, decoder)
-  }
-  return decoder
+const decodersByCache = new WeakMap<LoadingCache, Decoders>()
+
+function decodersOf(context: LoadingCache): Decoders {
+  return decodersByCache.get(context) ?? newDecoders(context)
+}
+
+function newDecoders(context: LoadingCache): Decoders {
+  const local = newDecoder(context)
+  const onError = (error: unknown) => readFailed(context.engine, error)
+  const decoders = { local, remote: { ...(context.near?.caching(local) ?? local), onError } }
+  decodersByCache.set(context, decoders)
+  return decoders
 }
 
 function newDecoder(context: LoadingCache): ResultDecoder<GetCommand, Found> {
@@ -523,7 +587,8 @@ function newDecoder(context: LoadingCache): ResultDecoder<GetCommand, Found> {
     if (isMissing) return { version, freshMs, value: { is: undefined } }
     if (lacksCodecFor(hit.contentType, context.target.codec)) return { version, freshMs, value: undefined }
     try {
-      const is = shared(context, context.decoders.decode(hit), hit.contentType)
+      const is = context.decoders.decode(hit)
+      if (!('decoded' in hit)) shared(context, is, hit.contentType)
       return { version, freshMs, value: is === undefined ? undefined : { is } }
     } catch {
       return { version, freshMs, value: undefined }

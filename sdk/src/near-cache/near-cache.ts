@@ -86,14 +86,16 @@ export class NearCache {
 
   /** Returns the cached entry for a key, if it can be served without revalidation. */
   find(key: string): NearEntry | undefined {
-    const kept = this.#find(key)
+    if (this.#checksEveryRead) return undefined
+    const kept = this.#find(key, this.#dependencies.runtime.now())
     if (kept !== undefined && isTraced()) traceNearHits(this.#name, [key])
     return kept
   }
 
   /** Works like `find` for all keys of a call. */
   findAll(keys: readonly string[]): (NearEntry | undefined)[] {
-    const found = keys.map((key) => this.#find(key))
+    const nowMs = this.#dependencies.runtime.now()
+    const found = keys.map((key) => (this.#checksEveryRead ? undefined : this.#find(key, nowMs)))
     if (isTraced())
       traceNearHits(
         this.#name,
@@ -102,10 +104,9 @@ export class NearCache {
     return found
   }
 
-  #find(key: string): NearEntry | undefined {
-    if (this.#checksEveryRead) return undefined
+  #find(key: string, nowMs: number): NearEntry | undefined {
     const kept = this.#entries.get(key)
-    if (kept === undefined || !this.#isValid(kept, this.#dependencies.runtime.now())) return undefined
+    if (kept === undefined || !this.#isValid(kept, nowMs)) return undefined
     this.hits++
     if (nearCacheChannel.hasSubscribers) nearCacheChannel.publish({ cache: this.#name, key })
     return kept

@@ -14,6 +14,11 @@ export class Reads {
     traceRead(command, outcome)
   }
 
+  /** Counts a hit that has no command. The near cache has traced it. */
+  noteNearHit(): void {
+    this.hits++
+  }
+
   /** Wraps a decoder so that it notes each result. By default, every result but undefined is a hit. */
   counting<C extends Command, R>(
     { read, whenUnreachable }: ResultDecoder<C, R>,
