@@ -5,10 +5,12 @@
  *       calm ──a burst──► bursting ──the unfinished work keeps growing──► overloaded
  *        │ ▲                 │                                             ▲ │
  *        │ └─────────────────┴──── the work has fallen back ───────────────│─┘
- *        └──────────────────────── a call is refused ──────────────────────┘
+ *        └──────── a call is refused, or fails at a node that is behind ───┘
  *
  * Only a bursting client lets calls wait at its in-flight limit, and an overloaded one extends no timeouts.
  */
+
+import type { CallSettings } from '../call-options.ts'
 import type { Deadlines } from '../time/deadlines.ts'
 import type { Runtime } from '../time/timers.ts'
 
@@ -134,6 +136,14 @@ export class Bursts {
     if (this.#state === 'calm') this.#usualWork = usualWorkMax
     this.#state = 'overloaded'
     this.#refusedMs = this.#options.runtime.now()
+  }
+
+  /**
+   * Records that a call was shed or has timed out because its node has fallen behind. Without a burst, that shows
+   * overload. Failing many calls blocks the event loop, and the requests that pile up meanwhile must not pass for a burst.
+   */
+  fellBehind({ hasDefaultTimeout }: CallSettings): void {
+    if (hasDefaultTimeout && this.#state !== 'bursting') this.refused()
   }
 
   get #work(): number {

@@ -22,6 +22,7 @@ import { type Command, isOtherFleet, type Outcome, type RingholdError, violated 
 import type { Runtime } from '../time/timers.ts'
 import type { Attempt, AttemptFailure, Carrier } from '../transport/attempt.ts'
 import { isRateLimit } from './blame.ts'
+import type { Bursts } from './bursts.ts'
 import type { Counters } from './in-flight-limit.ts'
 import { isOverwrite, type OrderedCall, versionOf } from './key-order.ts'
 import type { KeyQueue } from './key-queue.ts'
@@ -39,6 +40,7 @@ export interface DeliveryParts {
   readonly fleet: Fleet
   readonly availability: Availability
   readonly budget: RetryBudget
+  readonly bursts: Bursts
   readonly counters: Counters
   readonly lateDeletes: LateDeletes
   readonly scheduler: KeyScheduler
@@ -172,6 +174,7 @@ export abstract class Delivery<Parts extends DeliveryParts = DeliveryParts> impl
 
   shed(): void {
     const { name, url, connection } = this.#endpoint as Endpoint
+    this.parts.bursts.fellBehind(this.settings)
     shedCall(this, name ?? url, connection.isLagging === true)
   }
 

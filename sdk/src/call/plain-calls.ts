@@ -10,7 +10,7 @@ import { offAbort, onAbort, untilAborted } from '../time/aborts.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
 import type { Connection } from '../transport/connection.ts'
 import { replyErrorOf } from '../transport/credentials.ts'
-import type { Bursts, Job } from './bursts.ts'
+import type { Job } from './bursts.ts'
 import type { RecoveryParts } from './recovery.ts'
 
 const backoffMs = 50
@@ -19,7 +19,6 @@ const ringPollMs = 250
 
 export interface PlainCaller extends RecoveryParts {
   readonly deadlines: Deadlines
-  readonly bursts: Bursts
   readonly isDestroyed: boolean
   whenConnected(): Promise<void>
 }

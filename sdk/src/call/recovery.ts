@@ -277,7 +277,8 @@ export class Recovery {
     const culprit = culpritOf(facts)
     if (culprit === 'rate limit' && refusal) return executed === 'no' ? refusal : withUnknownOutcome(refusal)
     // Failing over from a node that has merely fallen behind would add forwarding to the fleet's load.
-    if (culprit === 'node' && endpoint && !endpoint.connection.noteTimeout(timeoutMs)) {
+    if (culprit === 'node' && endpoint?.connection.noteTimeout(timeoutMs)) this.#parts.bursts.fellBehind(call.settings)
+    else if (culprit === 'node' && endpoint) {
       this.#noteSilence(endpoint, call.sentMs)
       endpoint.connection.distrust(call.sentMs)
       refresher.noteSilence()

@@ -145,3 +145,15 @@ test('the answers to a small job do not extend its timeouts', async (t) => {
     [true, true],
   )
 })
+
+test('the calls that pile up while an overloaded client is blocked do not pass for a burst', async (t) => {
+  const run = await slowNode(4)
+  run.node.noteTimeout = () => true
+  const gets = (count: number) => Promise.all(range(count, (at) => timed(run.time, () => run.client.get(`key:${at}`))))
+  void offer(run, 9, 1, () => gets(60))
+  await run.time.until(run.time.sleep(2_050))
+  t.ok(run.engine.stats().timeouts > 0)
+  t.equal((await run.time.until(gets(1_100))).filter(({ tookMs }) => tookMs > 2_010).length, 0)
+  await run.time.until(run.time.sleep(3_000))
+  t.strictSame(failed(await run.time.until(gets(1_100))), [], 'a burst after the overload succeeds')
+})
