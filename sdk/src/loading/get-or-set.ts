@@ -181,7 +181,8 @@ export async function getOrSetMany<T>(
   settings.call.signal?.throwIfAborted()
   const nearEntries = near?.findAll(storedKeys) ?? []
   const values = distinct.map((_, at) => sharedValueOf(context, nearEntries[at]))
-  if (!values.includes(undefined)) return positions.map((at) => values[at] as T)
+  // A call with a signal can still be aborted before its caller awaits it.
+  if (!values.includes(undefined) && settings.call.signal === undefined) return positions.map((at) => values[at] as T)
   const begunAt = nextTime()
   const requested: RequestedKey[] = []
   for (let at = 0; at < values.length; at++)
@@ -194,7 +195,7 @@ export async function getOrSetMany<T>(
     if (!requested.every(isFresh)) {
       const load = batchLoadOf(context, loadMissing, allKeys)
       loaded = await new Caller({ context, settings, load, isBatch: true }, begunAt).valuesOf(requested)
-    }
+    } else settings.call.signal?.throwIfAborted()
     let at = -1
     for (const { key, found } of requested) {
       at = values.indexOf(undefined, at + 1)

@@ -22,6 +22,11 @@ test('a full near cache admits only the keys that are read again', async (t) => 
       t.strictSame([await hitsOf(hot), await hitsOf(hot)], [0, 10], 'until it is full, one read is enough')
       t.strictSame([await hitsOf(cold), await hitsOf(cold), await hitsOf(hot)], [0, 0, 10], 'scans evict nothing')
 
+      const controller = new AbortController()
+      const aborted = cache.getOrSetMany(hot, () => [], { signal: controller.signal }).catch(({ name }) => name)
+      controller.abort()
+      t.equal(await aborted, 'AbortError', 'a call with only near hits can be aborted')
+
       const entry = await cache.getEntry<typeof value>('a')
       t.ok(Number(entry?.ttlMs) > 59_000, 'a refused value has its TTL')
       for (const refused of [entry?.value, await cache.getOrSet('b', () => value)] as (typeof value)[]) {
