@@ -29,10 +29,17 @@ const fanOutMax = 4
 const usualWorkMax = 4
 /** How long the client must refuse nothing before an overload ends. */
 const recoveryMs = 1_000
+/** With less unfinished work, an overload ends at once. A job that is repeated promptly would otherwise prolong it. */
+const drainedWork = 0.05
 
 /** When a node last answered a call of a job, as the `tickedMs` of the client's deadlines. */
 interface Progress {
   atMs: number
+}
+
+/** The right of jobs to restart their timeouts. They lose it when their bursts turn out to be sustained overload. */
+interface Grace {
+  isWithdrawn: boolean
 }
 
 /** The calls that have started in one event-loop iteration, or the keys of one multi-key call among them. */
@@ -49,8 +56,10 @@ export class Job {
   inFlightBytes = 0
   /** The progress of the bursts behind which this job has started, or undefined if the client was overloaded. */
   readonly #ahead: readonly Progress[] | undefined
+  readonly #grace: Grace | undefined
 
-  constructor(ahead: readonly Progress[] | undefined, parent?: Job) {
+  constructor(ahead: readonly Progress[] | undefined, parent?: Job, grace?: Grace) {
+    this.#grace = grace
     this.#ahead = ahead
     this.parent = parent
   }
@@ -74,7 +83,7 @@ export class Job {
   /** Returns the latest answer that restarts a call's timeout. An explicit timeout restarts only within a multi-key call. */
   restartMs(hasDefaultTimeout: boolean | undefined): number {
     if (this.parent !== undefined) return Math.max(this.progress.atMs, this.parent.restartMs(hasDefaultTimeout))
-    if (!hasDefaultTimeout || this.#ahead === undefined) return Number.NEGATIVE_INFINITY
+    if (!hasDefaultTimeout || this.#ahead === undefined || this.#grace?.isWithdrawn) return Number.NEGATIVE_INFINITY
     const isSmall = this.calls < slowJobCallsMin && this.bytes + this.#readBytes < slowJobBytesMin
     return isSmall ? this.burstsMs : Math.max(this.progress.atMs, this.burstsMs)
   }
@@ -103,6 +112,7 @@ export class Bursts {
   #workBefore = 0
   /** The recent bursts. Jobs share this array, so it is replaced instead of changed. */
   #ahead: readonly Progress[] = []
+  #grace: Grace = { isWithdrawn: false }
   #usualWork = 0
   #peakWork = 0
   #growthPeriods = 0
@@ -155,9 +165,10 @@ export class Bursts {
     const { runtime } = this.#options
     this.#workBefore = this.#work
     const hasFallen = this.#state !== 'calm' && this.#workBefore < this.#usualWork + 1
-    if (hasFallen && runtime.now() - this.#refusedMs >= recoveryMs) this.#state = 'calm'
+    if (hasFallen && (this.#workBefore < drainedWork || runtime.now() - this.#refusedMs >= recoveryMs))
+      this.#state = 'calm'
     runtime.setImmediate(this.#endJob)
-    this.#job = new Job(this.#state === 'overloaded' ? undefined : this.#ahead)
+    this.#job = new Job(this.#state === 'overloaded' ? undefined : this.#ahead, undefined, this.#grace)
     return this.#job
   }
 
@@ -184,6 +195,9 @@ export class Bursts {
     const nowMs = this.#options.runtime.now()
     if (this.#growthPeriods > 0 && nowMs - this.#grewMs < growthPeriodMs) return
     this.#grewMs = nowMs
-    if (++this.#growthPeriods > growthPeriodsMax) this.#state = 'overloaded'
+    if (++this.#growthPeriods <= growthPeriodsMax) return
+    this.#state = 'overloaded'
+    this.#grace.isWithdrawn = true
+    this.#grace = { isWithdrawn: false }
   }
 }

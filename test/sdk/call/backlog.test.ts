@@ -150,10 +150,23 @@ test('the calls that pile up while an overloaded client is blocked do not pass f
   const run = await slowNode(4)
   run.node.noteTimeout = () => true
   const gets = (count: number) => Promise.all(range(count, (at) => timed(run.time, () => run.client.get(`key:${at}`))))
-  void offer(run, 9, 1, () => gets(60))
-  await run.time.until(run.time.sleep(2_050))
+  void offer(run, 11, 20, () => gets(60))
+  await run.time.until(run.time.sleep(2_180))
   t.ok(run.engine.stats().timeouts > 0)
   t.equal((await run.time.until(gets(1_100))).filter(({ tookMs }) => tookMs > 2_010).length, 0)
   await run.time.until(run.time.sleep(3_000))
   t.strictSame(failed(await run.time.until(gets(1_100))), [], 'a burst after the overload succeeds')
+})
+
+test('bursts that turn out to be sustained overload lose their longer timeouts', async (t) => {
+  const run = await slowNode(500)
+  const jobs = await run.time.until(offer(run, 12, 250, () => run.sets(5)))
+  t.equal(jobs.flatMap(({ value }) => value ?? []).filter(({ tookMs }) => tookMs > 6_000).length, 0)
+})
+
+test('an overload ends as soon as the client has drained', async (t) => {
+  const { engine, client, time } = await slowNode(3)
+  engine.bursts.refused()
+  const calls = range(1_100, (at) => timed(time, () => client.get(`key:${at}`)))
+  t.strictSame(failed(await time.until(Promise.all(calls))), [])
 })
