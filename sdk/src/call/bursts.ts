@@ -153,7 +153,16 @@ export class Bursts {
    * overload. Failing many calls blocks the event loop, and the requests that pile up meanwhile must not pass for a burst.
    */
   fellBehind({ hasDefaultTimeout }: CallSettings): void {
-    if (hasDefaultTimeout && this.#state !== 'bursting') this.refused()
+    if (!hasDefaultTimeout) return
+    // A burst that began on top of much unfinished work was such a pile itself.
+    if (this.#state === 'bursting' && this.#usualWork >= 1) this.#endBursts()
+    if (this.#state !== 'bursting') this.refused()
+  }
+
+  #endBursts(): void {
+    this.#state = 'overloaded'
+    this.#grace.isWithdrawn = true
+    this.#grace = { isWithdrawn: false }
   }
 
   get #work(): number {
@@ -195,9 +204,6 @@ export class Bursts {
     const nowMs = this.#options.runtime.now()
     if (this.#growthPeriods > 0 && nowMs - this.#grewMs < growthPeriodMs) return
     this.#grewMs = nowMs
-    if (++this.#growthPeriods <= growthPeriodsMax) return
-    this.#state = 'overloaded'
-    this.#grace.isWithdrawn = true
-    this.#grace = { isWithdrawn: false }
+    if (++this.#growthPeriods > growthPeriodsMax) this.#endBursts()
   }
 }

@@ -170,3 +170,12 @@ test('an overload ends as soon as the client has drained', async (t) => {
   const calls = range(1_100, (at) => timed(time, () => client.get(`key:${at}`)))
   t.strictSame(failed(await time.until(Promise.all(calls))), [])
 })
+
+test('a burst on top of an overload loses its longer timeouts when the earlier calls fail', async (t) => {
+  const run = await slowNode(400)
+  run.node.noteTimeout = () => true
+  const half = mebibyte.subarray(mebibyte.length / 2)
+  void offer(run, 12, 1, (at) => run.client.set(`earlier:${at}`, half))
+  await run.time.until(run.time.sleep(1_500))
+  t.equal((await run.time.until(run.sets(20))).filter(({ tookMs }) => tookMs > 2_010).length, 0)
+})
