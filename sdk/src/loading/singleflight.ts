@@ -52,9 +52,6 @@ export const failedLoadsMax = 10_000
  */
 export const fruitlessWaitsMax = 2
 
-/** Up to this many caches keep their empty map of readers for the next call. */
-const idleMapsKept = 16
-
 /** A logical clock that orders calls and loads. All clients in the process share it. */
 let clock = 0
 
@@ -159,8 +156,7 @@ export interface RequestedLease extends Leasing {
 
 /** Tracks the callers that are reading or loading one key. The record is removed when the last of them leaves. */
 interface Readers {
-  readonly cache: string
-  readonly key: string
+  readonly id: string
   count: number
   /** How often the key has changed while these callers waited for another client, since one of them last found it. */
   fruitlessWaits: number
@@ -182,8 +178,7 @@ type KeyOfCache = Pick<GetCommand, 'cache' | 'key'>
 
 /** The loads of one client. */
 export class Loads {
-  /** The readers by cache and key. One map would need a joined string, which V8 must copy and hash on every call. */
-  readonly #caches = new Map<string, InFlightMap<string, Readers>>()
+  readonly #keys = new InFlightMap<string, Readers>()
   /**
    * For each key, when reloading its stale value last failed, and that value's version. The oldest failure comes first.
    */
@@ -195,23 +190,16 @@ export class Loads {
   }
 
   /** Registers a reader of a key. The caller must call `leave` when it has finished. */
-  enter({ cache, key }: KeyOfCache): Reader {
-    let keys = this.#caches.get(cache)
-    if (keys === undefined) {
-      keys = new InFlightMap()
-      this.#caches.set(cache, keys)
-    }
-    const readers = keys.get(key) ?? { cache, key, count: 0, fruitlessWaits: 0, flight: undefined, lease: undefined }
-    if (readers.count++ === 0) keys.set(key, readers)
+  enter(key: KeyOfCache): Reader {
+    const id = keyIdOf(key)
+    const readers = this.#keys.get(id) ?? { id, count: 0, fruitlessWaits: 0, flight: undefined, lease: undefined }
+    if (readers.count++ === 0) this.#keys.set(id, readers)
     return { readers, enteredAt: nextTime(), lease: undefined }
   }
 
   leave({ readers }: Pick<Reader, 'readers'>, hasFound = false): void {
     if (hasFound) readers.fruitlessWaits = 0
-    if (--readers.count > 0) return
-    const keys = this.#caches.get(readers.cache)
-    keys?.delete(readers.key)
-    if (keys?.size === 0 && this.#caches.size > idleMapsKept) this.#caches.delete(readers.cache)
+    if (--readers.count === 0) this.#keys.delete(readers.id)
   }
 
   /** Returns the load that a reader can share: one that is in flight, or that ended while the reader was reading. */
@@ -261,17 +249,18 @@ export class Loads {
    * matching keys.
    */
   supersedeAll(cache: string, { prefix = '', tags }: { prefix?: string | undefined; tags?: readonly string[] }): void {
-    const start = `${prefix}`
-    for (const { key, flight, lease } of this.#caches.get(cache)?.values() ?? []) {
-      if (!key.startsWith(start)) continue
+    const start = keyIdOf({ cache, key: prefix })
+    for (const { id, flight, lease } of this.#keys.values()) {
+      if (!id.startsWith(start)) continue
       if (tags === undefined) lease?.requireCheck()
       if (tags === undefined || flight?.tags.some((tag) => tags.includes(tag))) flight?.supersede()
     }
   }
 
   /** Marks the load of a key as outdated, because the key is being written or deleted. */
-  supersede({ cache, key }: KeyOfCache): void {
-    const readers = this.#caches.get(cache)?.get(key)
+  supersede(key: KeyOfCache): void {
+    // Fast path: usually no load is in flight, so avoid building the ID.
+    const readers = this.#keys.size > 0 ? this.#keys.get(keyIdOf(key)) : undefined
     readers?.flight?.supersede()
     readers?.lease?.requireCheck()
   }
