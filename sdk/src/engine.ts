@@ -51,7 +51,6 @@ import { type Authenticator, Credentials, fleetHeadersOf } from './transport/cre
 import { loadUndici } from './transport/http-pools.ts'
 import { NameLookups } from './transport/name-lookups.ts'
 import { BusyWait } from './tuning/busy-wait.ts'
-import { keepTicksFast } from './tuning/ticks.ts'
 
 /** The current state of a client, and its counters since it was created. */
 export interface EngineStats extends Readonly<Counters> {
@@ -141,7 +140,6 @@ export class Engine implements CallParts {
 
   constructor(settings: Settings, host: EngineHost = { runtime: systemRuntime, openConnection }) {
     const { runtime } = host
-    keepTicksFast()
     this.runtime = runtime
     this.#openConnection = host.openConnection
     this.settings = settings

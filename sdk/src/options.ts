@@ -92,9 +92,9 @@ export interface RingholdOptions {
    */
   readonly inFlightBytesMax?: number | undefined
   /**
-   * How many microseconds the event loop busy-waits for the reply when a single call is in flight. Busy-waiting halves
-   * the latency on an idle machine. The client busy-waits only while its measurements show lower latency, and never on
-   * a machine with one CPU. Set 0 to disable it. Default: 100.
+   * How many microseconds the event loop busy-waits for the reply when a single call is in flight. That lowers the
+   * latency of sequential calls, and costs CPU time. The client busy-waits only while its measurements show lower
+   * latency, and never on a machine with one CPU. Set 0 to disable it. Default: 100.
    */
   readonly awakeUs?: number | undefined
   /** The name that `ringhold clients` and the slow log show: 1 to 255 visible ASCII characters. Default: none. */

@@ -1,6 +1,6 @@
 /**
  * Adaptive busy-waiting for the reply to a single call. An idle process sleeps until the reply arrives, and waking an
- * idle CPU takes longer than the round trip itself. So the client keeps the event loop spinning for about as long as
+ * idle CPU adds to the latency of the round trip. So the client keeps the event loop spinning for about as long as
  * such a call takes:
  *
  *       begin ─► poll ─► poll ─┬─► the reply arrived, another call began, or the time is up: the loop may sleep

@@ -6,7 +6,7 @@
  * but holds it weakly. If a full garbage collection runs while no tick is pending, the hidden class is collected, and
  * the next tick looks like a second shape. From then on, V8 creates these objects on its slow path: a tick costs about
  * seven times as much for the life of the process, and a plain GET one sixth more. Retaining one tick object keeps the
- * hidden class alive (Node.js 20 and 24).
+ * hidden class alive (Node.js 20 and 24). Only nodes use this, because a client gains nothing from it.
  */
 import { AsyncResource, executionAsyncResource } from 'node:async_hooks'
 
