@@ -83,13 +83,14 @@ function cacheAside(client, expiry, getMany) {
   return { read, readMany: getMany ? readTogether : eachWith(read), invalidate: (key) => client.del(key) }
 }
 
-async function bentoCache({ ports, nearEntries }) {
+/** With `serialize: false`, BentoCache 1.6.1 throws on an entry that another process has invalidated. */
+async function bentoCache({ ports, nearEntries, isOnlyProcess }) {
   const { BentoCache, bentostore } = await library('bentocache')
   const { memoryDriver } = await library('bentocache/drivers/memory')
   const { redisDriver, redisBusDriver } = await library('bentocache/drivers/redis')
   const connection = { host, port: ports[0] }
   const store = bentostore()
-    .useL1Layer(memoryDriver({ maxItems: nearEntries, serialize: false }))
+    .useL1Layer(memoryDriver({ maxItems: nearEntries, serialize: !isOnlyProcess }))
     .useL2Layer(redisDriver({ connection }))
     .useBus(redisBusDriver({ connection }))
   const cache = new BentoCache({ default: 'store', stores: { store } })

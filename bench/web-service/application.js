@@ -15,7 +15,7 @@ const teasers = 10
 const smallBytes = 500
 
 const { client, ports, pages } = JSON.parse(process.argv[2])
-const catalog = await clients[client].connect({ ports, nearEntries: 20_000 })
+const catalog = await clients[client].connect({ ports, nearEntries: 20_000, isOnlyProcess: true })
 const sessions = (await catalog.remote?.()) ?? catalog
 const app = Fastify()
 
