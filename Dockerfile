@@ -1,6 +1,7 @@
 # Image with the node and the `ringhold` CLI. `docker compose up --build` starts five nodes; see docker-compose.yml.
 
-FROM node:24-bookworm-slim AS build
+# The build's output suits every CPU, so it needs no emulation. The classic builder does not set BUILDPLATFORM.
+FROM --platform=${BUILDPLATFORM:-linux} node:24-bookworm-slim AS build
 WORKDIR /app
 COPY package.json package-lock.json ./
 COPY sdk/package.json sdk/

@@ -68,8 +68,6 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 24
-          registry-url: ${{ vars.RELEASE_NPM_REGISTRY }}
-          scope: '@ringhold'
       - uses: docker/setup-qemu-action@v3
       - uses: docker/setup-buildx-action@v3
       - run: npm ci
@@ -86,14 +84,16 @@ jobs:
         env:
           OCI_USERNAME: ${{ secrets.OCI_USERNAME }}
           OCI_PASSWORD: ${{ secrets.OCI_PASSWORD }}
+      # npm authenticates with the job's identity (trusted publishing), and adds the provenance itself.
       - run: npm run release:publish
-        env:
-          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
       - name: Attach the release's folder to the tag
         run: |
           folder=ringhold-${GITHUB_REF_NAME#v}
           tar -C release -cf "$folder.tar" "$folder"
-          gh release create "$GITHUB_REF_NAME" "$folder.tar" --verify-tag \
+          released=$(gh release list --exclude-drafts --exclude-pre-releases --limit 1000 --json tagName --jq '.[].tagName')
+          highest=$(printf '%s\n' "$released" "$GITHUB_REF_NAME" | sort --version-sort | tail -n 1)
+          if [[ $highest == "$GITHUB_REF_NAME" && $IS_PRERELEASE == false ]]; then latest=true; else latest=false; fi
+          gh release create "$GITHUB_REF_NAME" "$folder.tar" --verify-tag --latest="$latest" \
             --prerelease="$IS_PRERELEASE" --notes "$RELEASE_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md"
         env:
           GH_TOKEN: ${{ github.token }}

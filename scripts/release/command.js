@@ -28,7 +28,8 @@ export function outputOf(words, options) {
   return status === 0 ? stdout.trim() : undefined
 }
 
-function spawn([program, ...args], { variables, ...options }) {
+/** Runs a program, and returns the result of `spawnSync`. */
+export function spawn([program, ...args], { variables, ...options }) {
   const settings = { cwd: root, env: { ...process.env, ...variables }, ...options }
   // On Windows, `npm` is a batch file, which only a shell can start.
   if (program === 'npm' && process.platform === 'win32')

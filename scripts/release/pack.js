@@ -7,6 +7,7 @@
  *
  * The checkout names no repository and no registry. The environment's addresses go into temporary copies.
  */
+import { createHash } from 'node:crypto'
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, posix } from 'node:path'
@@ -57,12 +58,15 @@ function packPackages({ folder, repository }, staging) {
   const selection = packages.map(({ workspace }) => `--workspace=${workspace}`)
   // Each package's `prepack` script builds it.
   run(['npm', 'pack', '--loglevel=warn', ...selection, '--pack-destination', staging])
+  const ringholdBuild = buildIdOf(staging)
   const copies = packages.map(({ workspace, file }, at) => {
     const copy = join(staging, `package-${at}`)
     mkdirSync(copy)
     // GNU tar would take the drive of an absolute Windows path for a host.
     run(['tar', '-xzf', `../${file}`, '--strip-components=1'], { cwd: copy })
-    edit(join(copy, 'package.json'), (text) => releasedManifest(JSON.parse(text), workspace, repository))
+    edit(join(copy, 'package.json'), (text) =>
+      releasedManifest({ ...JSON.parse(text), ringholdBuild }, workspace, repository),
+    )
     edit(join(copy, 'README.md'), (text) => withLinks(text, workspace, repository))
     forgetAbsentMaps(copy)
     return copy
@@ -71,6 +75,13 @@ function packPackages({ folder, repository }, staging) {
     cwd: staging,
     stdio: ['ignore', 'ignore', 2],
   })
+}
+
+/** Returns a digest of the commit and all packages. With it, any one package tells two builds of a version apart. */
+function buildIdOf(staging) {
+  const hash = createHash('sha256').update(outputOf(['git', 'rev-parse', 'HEAD']) ?? '')
+  for (const { file } of packages) hash.update(readFileSync(join(staging, file)))
+  return hash.digest('hex')
 }
 
 /** Drops the scripts, which need the checkout, and names the repository, which npm's provenance requires. */

@@ -1,9 +1,12 @@
 /**
- * `npm run release:publish` publishes the folder that `npm run release` has packed, and an image for amd64 and arm64. npm,
- * Docker and Helm must be logged in. With `--dry-run`, npm only checks the packages, and the other commands are printed.
+ * `npm run release:publish` publishes the folder that `npm run release` has packed, and an image for amd64 and arm64.
+ * Docker and Helm must be logged in, and so must npm, except with trusted publishing. With `--dry-run`, npm only checks
+ * the packages, and the other commands are printed.
  *
- * Each part is published after those that it needs. npm comes last, because it never accepts a version twice. A repeated
- * run skips the packages that the registry has, so it can finish one that has failed.
+ *       check the registries ─► build the image ─► the SDK ─► the image ─► the chart ─► the node ─► the CLI
+ *
+ * npm never accepts a version twice, so the SDK goes first, and reserves the version for this build. A repeated run goes
+ * on only if npm has exactly this build's packages, and then publishes the parts that are missing.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -15,34 +18,43 @@ import {
   checksumsOf,
   folderOf,
   imageArguments,
+  imageName,
   packages,
   version,
 } from './contents.js'
+import { otherBuildAdvice, planUpload, upload, waitAdvice } from './npm-registry.js'
 
 main('npm run release:publish -- [FOLDER] [--dry-run]', ['dry-run'], (chosen, flags) => {
   // Without the `--`, npm keeps the flag for itself and passes it on in this variable.
   const isDry = flags['dry-run'] || process.env.npm_config_dry_run === 'true'
   addressIn('RELEASE_REPOSITORY', { isRequired: true })
-  const npmRegistry = addressIn('RELEASE_NPM_REGISTRY', { isRequired: true })
-  const ociRegistry = addressIn('RELEASE_OCI_REGISTRY', { isRequired: true })
+  const charts = `oci://${addressIn('RELEASE_OCI_REGISTRY', { isRequired: true })}`
   const folder = folderOf(chosen)
   checkComplete(folder)
+  const [sdk, ...dependents] = packages.map(({ name, file }) => planUpload(name, join(folder, file)))
 
   const helm = isDry ? 'helm' : outputOf([process.execPath, 'scripts/helm.js'], { stdio: ['ignore', 'pipe', 2] })
   if (helm === undefined) throw new Error('nothing was published, because Helm is missing.')
-  const push = isDry ? (words) => console.error(`release: would run ${words.join(' ')}`) : run
-  const platforms = '--platform=linux/amd64,linux/arm64'
-  push(['docker', 'buildx', 'build', platforms, '--provenance=mode=max', '--push', ...imageArguments()])
-  push([helm, 'push', join(folder, chartFile), `oci://${ociRegistry}/charts`])
+  const succeeds = (words) => !isDry && outputOf(words) !== undefined
+  const hasImage = succeeds(['docker', 'buildx', 'imagetools', 'inspect', `${imageName()}:${version}`])
+  const hasChart = succeeds([helm, 'show', 'chart', `${charts}/ringhold`, `--version=${version}`])
+  if ((hasImage || hasChart) && !sdk.isPublished)
+    throw new Error(
+      `the image or the chart of ${version} exists, but npm shows no SDK. ${waitAdvice} ${otherBuildAdvice}`,
+    )
 
-  // A registry for the scope in an .npmrc would win over `--registry`.
-  const registry = [`--registry=${npmRegistry}/`, `--@ringhold:registry=${npmRegistry}/`]
-  const tag = `--tag=${version.includes('-') ? 'next' : 'latest'}`
-  for (const { name, file } of packages) {
-    if (outputOf(['npm', 'view', `${name}@${version}`, 'version', ...registry]) === version)
-      console.error(`release: the registry already has ${name}@${version}`)
-    else run(['npm', 'publish', join(folder, file), isDry ? '--dry-run' : '--provenance', tag, ...registry])
+  const execute = isDry ? (words) => console.error(`release: would run ${words.join(' ')}`) : run
+  const build = ['docker', 'buildx', 'build', '--platform=linux/amd64,linux/arm64', '--provenance=mode=max']
+  // An image that cannot be built must not use up the version. The push then takes it from the builder's cache.
+  if (!sdk.isPublished) execute([...build, ...imageArguments()])
+  upload(sdk, isDry)
+  try {
+    if (!hasImage) execute([...build, '--push', ...imageArguments()])
+    if (!hasChart) execute([helm, 'push', join(folder, chartFile), charts])
+  } catch (error) {
+    throw new Error(`${error.message} ${waitAdvice}`)
   }
+  for (const each of dependents) upload(each, isDry)
   return isDry ? 'Nothing was published.' : `Published ${version}.`
 })
 

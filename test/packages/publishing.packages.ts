@@ -66,6 +66,11 @@ test('a release for publishing', { timeout: 10 * patienceMs }, async (t) => {
     }
   })
 
+  await t.test('has the same build ID in every package', async (t) => {
+    const ids = Object.keys(profiles).map((name) => JSON.parse(read(`${name}/package.json`)).ringholdBuild)
+    t.match(ids.join(), /^(\w{64}),\1,\1$/)
+  })
+
   await t.test('names its repository, and has no dead link in a README', async (t) => {
     for (const name of Object.keys(profiles))
       t.has(JSON.parse(read(`${name}/package.json`)), { repository: { url: `git+${repository}.git` } }, name)

@@ -24,6 +24,16 @@ const addresses = {
   RELEASE_NPM_REGISTRY: 'https://npm.example/',
   RELEASE_OCI_REGISTRY: 'registry.example/team',
 }
+const emptyRegistries = {
+  docker: '[ "$2" != imagetools ]',
+  helm: '[ "$1" != show ]',
+  npm: `[ "$1" != view ] || { echo '{"error":{"code":"E404"}}'; exit 1; }`,
+}
+
+/** Returns a script for an npm that answers one `npm view`, and otherwise has an empty registry. */
+function npmWith(specAndField: string, answer: unknown): string {
+  return `[ "$2 $3" != '${specAndField}' ] || { echo '${JSON.stringify(answer)}'; exit; }\n${emptyRegistries.npm}`
+}
 
 function temporaryFolder(t: Test): string {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'ringhold-scripts-')))
@@ -82,33 +92,55 @@ test('publishing', async (t) => {
     files.map((file) => `${createHash('sha256').digest('hex')}  ${file}\n`).join(''),
   )
   const publish = (scripts = {}, variables = {}, flags: readonly string[] = []) => {
-    const { PATH, calls } = stubPrograms(t, { docker: '', helm: '', npm: '', ...scripts })
+    const { PATH, calls } = stubPrograms(t, { ...emptyRegistries, ...scripts })
     const { status, stderr } = run(root, ['publish', folder, ...flags], {
       PATH,
       HELM: 'helm',
       ...addresses,
       ...variables,
     })
-    const changes = calls().filter((call) => !call.startsWith('npm view'))
+    const changes = calls().filter((call) => /^npm publish |[- ]push /.test(call))
     return { status, stderr, changes, count: changes.length }
   }
 
   await t.test('pushes the image, the chart and the packages to the addresses in the environment', async (t) => {
     const tag = version.includes('-') ? 'next' : 'latest'
+    const upload = (file?: string) => `npm publish ${file} --tag=${tag} --registry=https://npm.example/ `
     const changes = [
+      upload(sdk),
       `linux/amd64,linux/arm64 --provenance=mode=max --push --tag=registry.example/team/ringhold-node:${version}`,
-      `helm push ${chart} oci://registry.example/team/charts`,
-      ...[sdk, node, cli].map(
-        (file) => `npm publish ${file} --provenance --tag=${tag} --registry=https://npm.example/ `,
-      ),
+      new RegExp(`^helm push ${chart} oci://registry.example/team$`),
+      upload(node),
+      upload(cli),
     ]
     t.match(publish(), { status: 0, count: 5, changes })
   })
 
-  await t.test('stops at a failure, and later skips the packages that the registry has', async (t) => {
-    t.match(publish({ docker: 'exit 1' }), { status: 1, count: 1 })
-    const npm = `case $2 in @ringhold/sdk@*) echo ${version} ;; esac`
-    t.match(publish({ npm }), { status: 0, count: 4, changes: ['docker', 'helm', node, cli] })
+  await t.test('stops at a failure, and later publishes only the parts that are missing', async (t) => {
+    t.match(publish({ docker: 'exit 1' }), { status: 1, count: 0 })
+    t.match(publish({ helm: 'exit 1' }), { status: 1, count: 3, stderr: 'wait ten minutes' })
+    const integrity = `sha512-${createHash('sha512').digest('base64')}`
+    for (const answer of [integrity, [integrity]]) {
+      const npm = npmWith(`@ringhold/sdk@${version} dist.integrity`, answer)
+      t.match(publish({ npm, docker: '' }), { status: 0, count: 3, changes: [/^helm/, node, cli] })
+    }
+  })
+
+  await t.test('pushes nothing beside another build, or one that npm does not show', async (t) => {
+    const npm = npmWith(`@ringhold/cli@${version} dist.integrity`, 'sha512-other')
+    t.match(publish({ npm }), { status: 1, count: 0, stderr: 'the next patch version' })
+    t.match(publish({ npm: 'exit 1' }), { status: 1, count: 0, stderr: '`npm view @ringhold/sdk' })
+    t.match(publish({ docker: '' }), { status: 1, count: 0, stderr: 'wait ten minutes' })
+    const scanning = `${emptyRegistries.npm}\nexit 1`
+    t.match(publish({ npm: scanning }), { status: 1, count: 1, changes: [sdk], stderr: 'wait ten minutes' })
+  })
+
+  await t.test('never moves the tag `latest` backwards', async (t) => {
+    const [major, minor] = version.split('.')
+    const tagBeside = (latest: string) =>
+      /--tag=(\S+)/.exec(publish({ npm: npmWith('@ringhold/sdk dist-tags.latest', latest) }).changes.join())?.[1]
+    const tags = version.includes('-') ? ['next', 'next'] : [`release-${major}.${minor}`, 'latest']
+    t.strictSame([`${major}.100.0`, '0.0.9'].map(tagBeside), tags)
   })
 
   await t.test('changes nothing in a dry run, even if npm has taken the flag', async (t) => {
