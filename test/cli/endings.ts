@@ -19,8 +19,10 @@ import { called, type FleetUnderTest, fleetPorts, stateFolder } from './ringhold
 
 /** The command line that starts the CLI. */
 export const cli = ['env', ...plainNode, fileURLToPath(new URL('../../../cli/bin/ringhold.js', import.meta.url))]
+/** Root needs no user namespace, and could not read a checkout in another user's home directory from within one. */
+const asRoot = process.getuid?.() === 0 ? [] : ['--user', '--map-root-user']
 /** Runs the command after it as process 1 of a new PID namespace, as a container without an init process does. */
-const asProcess1 = ['unshare', '--user', '--map-root-user', '--pid', '--fork', '--kill-child']
+const asProcess1 = ['unshare', ...asRoot, '--pid', '--fork', '--kill-child']
 
 export type Stream = 'stdout' | 'stderr'
 export type Signal = 'SIGINT' | 'SIGTERM' | 'SIGHUP'
