@@ -1,6 +1,6 @@
 /**
- * Hot-key test: HOT_PERCENT (default 50) percent of all requests go to one key, so one node does most of the work. `npx
- * ringhold top` shows the key during the run. See load.ts for the other settings.
+ * Hot-key test: HOT_PERCENT (default 50) percent of all requests go to one key, so one node does most of the work.
+ * `ringhold top` shows the key during the run. See load.ts for the other settings.
  *
  *       npm run k6 -- hot-key -e HOT_PERCENT=90
  */

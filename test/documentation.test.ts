@@ -1,4 +1,4 @@
-import { execFile } from 'node:child_process'
+import { execFile, spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative, resolve, sep } from 'node:path'
 import { promisify } from 'node:util'
@@ -122,6 +122,15 @@ test('a page prints `npx ringhold` only after it has installed the CLI', async (
     const [before, after] = readFileSync(join(root, page), 'utf8').split(/npx\s+ringhold/)
     if (after !== undefined) t.match(before, /npm ci|npm install .*@ringhold\/cli/, `${page}: write npx @ringhold/cli`)
   }
+})
+
+test('no program or deployment file prints `npx ringhold`', async (t) => {
+  const places = ['sdk/src', 'services/cache-node/src', 'cli/src', 'k6/*.ts', 'deploy/*.y*ml', 'deploy/helm/templates']
+  const { status, stdout } = spawnSync('git', ['grep', 'npx ringhold', '--', ...places], {
+    cwd: root,
+    encoding: 'utf8',
+  })
+  t.strictSame({ status, stdout }, { status: 1, stdout: '' }, 'write npx @ringhold/cli')
 })
 
 test('the index lists every page of the manual', async (t) => {

@@ -1,4 +1,4 @@
-# Alerting rules for Ringhold. docs/monitoring.md explains how to respond, and `npx ringhold doctor` diagnoses a fleet.
+# Alerting rules for Ringhold. docs/monitoring.md explains how to respond, and `ringhold doctor` diagnoses a fleet.
 #
 # The labels `job`, `namespace` and `fleet` identify a fleet. Only ringhold_node_info has the label `fleet`, so the
 # rules copy it from there by multiplying with that metric, whose value is 1.

@@ -76,7 +76,7 @@ test('commands report an error when no fleet is running', async (t) => {
   for (const words of [['kill', '2'], ['start', '2'], ['stop', '2'], ['add']]) {
     t.match(await called(words, env), {
       code: 1,
-      stderr: /^ringhold: RINGHOLD_NO_LOCAL_FLEET: [^\n]+npx ringhold up/,
+      stderr: /^ringhold: RINGHOLD_NO_LOCAL_FLEET: [^\n]+npx @ringhold\/cli up/,
     })
   }
 })

@@ -233,7 +233,7 @@ export class NoNodesError extends RingholdError {
     const reasons = answers.slice(0, 5).map(({ target, silence }) => `${target.url}: ${silence}`)
     const isLocal = (url: string) => /\/\/(127\.0\.0\.1|localhost|\[::1\])\b/.test(url)
     const isAbsent = answers.every(({ target, silence }) => isLocal(target.url) && silence === 'connection refused')
-    const hint = isAbsent ? '. To start a local fleet, run: npx ringhold up' : ''
+    const hint = isAbsent ? '. To start a local fleet, run: npx @ringhold/cli up' : ''
     super('RINGHOLD_NO_NODES', {
       detail: `no node responded (${reasons.join('; ')}${answers.length > 5 ? '; …' : ''})${hint}`,
       advice: answers.find(({ advice }) => advice)?.advice,

@@ -19,7 +19,7 @@ export function tryThis(nodes: readonly Node[], env: NodeJS.ProcessEnv): string[
   const ringhold = words(
     folder && shell.assign('RINGHOLD_STATE_DIR', shell.quote(folder)),
     token && shell.assign('RINGHOLD_TOKEN', token),
-    'npx ringhold',
+    'npx @ringhold/cli',
   )
   const first = nodes[0] as Node
   const other = nodes[Math.min(2, nodes.length - 1)] as Node

@@ -46,7 +46,7 @@ export function checkToken(env: NodeJS.ProcessEnv): void {
     ? `the access token in RINGHOLD_TOKEN or --token is not listed in ${file}`
     : 'RINGHOLD_TOKENS is set, so `ringhold up` needs an access token to check that the nodes are ready'
   const shell = shellSyntax()
-  const example = shell.export('RINGHOLD_TOKEN', `$(npx ringhold token dev admin --file ${shell.quote(file)})`)
+  const example = shell.export('RINGHOLD_TOKEN', `$(npx @ringhold/cli token dev admin --file ${shell.quote(file)})`)
   const detail = `${problem}; set RINGHOLD_TOKEN, for example with: ${example}`
   throw new RingholdError('RINGHOLD_BAD_OPTION', { detail })
 }

@@ -62,7 +62,7 @@ test("the supervisor's errors keep their error code", async (t) => {
 
 test('a request without a running supervisor rejects with RINGHOLD_NO_LOCAL_FLEET', async (t) => {
   const asked = askSupervisor(emptyFolder(t), { action: 'status' })
-  await t.rejects(asked, { code: 'RINGHOLD_NO_LOCAL_FLEET', message: /npx ringhold up/ })
+  await t.rejects(asked, { code: 'RINGHOLD_NO_LOCAL_FLEET', message: /npx @ringhold\/cli up/ })
 })
 
 test('the supervisor survives malformed and overlong requests', async (t) => {

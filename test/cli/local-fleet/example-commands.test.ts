@@ -8,7 +8,7 @@ test('on Windows, the example commands have the syntax of PowerShell', async (t)
   t.intercept(process, 'platform', { value: 'win32' })
   const lines = tryThis([{ name: 'node-1', url: 'http://127.0.0.1:1' }], { RINGHOLD_STATE_DIR: "C:\\Ada's state" })
   t.match(lines[0], /^curl\.exe /)
-  t.equal(lines[2], "$env:RINGHOLD_STATE_DIR='C:\\Ada''s state'; npx ringhold fill 5000")
+  t.equal(lines[2], "$env:RINGHOLD_STATE_DIR='C:\\Ada''s state'; npx @ringhold/cli fill 5000")
   t.notMatch(lines.join(), '&&')
 })
 
@@ -16,7 +16,7 @@ test('the advice about a missing access token has the syntax of the shell, and q
   const file = join(stateFolder(t), 'my tokens')
   await called(['token', 'reports', 'read', '--file', file], {})
   const check = () => checkToken({ RINGHOLD_TOKENS: file })
-  const assignment = `RINGHOLD_TOKEN=$(npx ringhold token dev admin --file '${file}')`
+  const assignment = `RINGHOLD_TOKEN=$(npx @ringhold/cli token dev admin --file '${file}')`
   t.throws(check, { message: `with: export ${assignment}` })
   t.intercept(process, 'platform', { value: 'win32' })
   t.throws(check, { message: `with: $env:${assignment}` })

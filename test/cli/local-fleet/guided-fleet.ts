@@ -24,7 +24,7 @@ export interface GuidedFleet {
 /** Returns a PATH whose `npx ringhold` runs the checkout's CLI from any directory, and without starting npm. */
 export function pathWithNpx(t: Test): string {
   const folder = stateFolder(t)
-  const npx = `#!/bin/sh -e\n[ "$1" = ringhold ]\nshift\nexec '${process.execPath}' '${root}cli/bin/ringhold.js' "$@"\n`
+  const npx = `#!/bin/sh -e\n[ "$1" = ringhold ] || [ "$1" = @ringhold/cli ]\nshift\nexec '${process.execPath}' '${root}cli/bin/ringhold.js' "$@"\n`
   writeFileSync(join(folder, 'npx'), npx, { mode: 0o700 })
   return `${folder}:${process.env.PATH}`
 }

@@ -23,7 +23,7 @@ test('up supervises its nodes', async (t) => {
     const lines = tryThis(fleet.nodes, { RINGHOLD_STATE_DIR: fleet.folder })
     t.equal(lines.length, 4)
     // Starting npm takes longer than a command, so only this line goes through the real `npx`.
-    t.match(await shell(t, 'npx ringhold --version', process.env.PATH), /^\d+\.\d+\.\d+\n$/)
+    t.match(await shell(t, 'npx @ringhold/cli --version', process.env.PATH), /^\d+\.\d+\.\d+\n$/)
     const expected = [
       /201 Created/,
       /200 OK[\s\S]*Hello$/,
