@@ -71,6 +71,10 @@ test('a release for publishing', { timeout: 10 * patienceMs }, async (t) => {
     t.match(ids.join(), /^(\w{64}),\1,\1$/)
   })
 
+  await t.test("makes Yarn unzip the node, because the testing kit's workers cannot read a zip file", async (t) => {
+    t.equal(JSON.parse(read('cache-node/package.json')).preferUnplugged, true)
+  })
+
   await t.test('names its repository, and has no dead link in a README', async (t) => {
     for (const name of Object.keys(profiles))
       t.has(JSON.parse(read(`${name}/package.json`)), { repository: { url: `git+${repository}.git` } }, name)

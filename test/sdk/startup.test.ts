@@ -27,7 +27,7 @@ test('the bundled client shares its classes with the other entry points, and kee
   )
 })
 
-test('streams need neither undici nor TLS, and a call that needs undici rejects if it cannot be loaded', async (t) => {
+test('streams need neither undici nor TLS, and POST requests work even if undici cannot be loaded', async (t) => {
   const options = { nodes: (await fakeFleet(t, 1)).urls, timeoutMs: patienceMs, connectTimeoutMs: patienceMs }
   const contents = `
     import { Ringhold } from ${JSON.stringify(entry)}
@@ -35,8 +35,8 @@ test('streams need neither undici nor TLS, and a call that needs undici rejects 
     const [cache, posting] = [new Ringhold(options), new Ringhold({ ...options, transport: 'post' })]
     await cache.set('a', 1)
     const results = [await cache.get('a'), process.moduleLoadList.filter((name) => / (https|tls)$/.test(name))]
-    for (const call of [() => posting.set('a', 2), () => posting.get('a')])
-      results.push(await call().catch(({ code, executed }) => code + ' ' + executed))
+    await posting.set('a', 2)
+    results.push(await posting.get('a'))
     await Promise.all([cache.close(), posting.close()])
     console.log(JSON.stringify(results))`
   // An ES module bundle without a definition of `require` cannot load undici.
@@ -51,5 +51,5 @@ test('streams need neither undici nor TLS, and a call that needs undici rejects 
   const program = join(resolveDir, 'program.mjs')
   writeFileSync(program, bundle.outputFiles[0]?.text ?? '')
   const { stdout } = await promisify(execFile)(process.execPath, [program], { env: {} })
-  t.strictSame(JSON.parse(stdout), [1, [], ...Array(2).fill('RINGHOLD_UNSUPPORTED no')])
+  t.strictSame(JSON.parse(stdout), [1, [], 2])
 })

@@ -8,7 +8,7 @@
 import { addAbortListener } from 'node:events'
 import type { TlsOptions } from '@ringhold/sdk'
 import { RingholdError } from '@ringhold/sdk/protocol'
-import type { Agent, Dispatcher } from 'undici'
+import type { Dispatcher } from 'undici'
 
 export interface NodeRequest {
   /** Default: GET. */
@@ -24,6 +24,7 @@ export type NodeResponse = Dispatcher.ResponseData
 /** Sends a request, and resolves when its response begins. The caller must read or dump the body. */
 export type HttpClient = (url: string, request: NodeRequest) => Promise<NodeResponse>
 
+type Undici = typeof import('undici')
 type Send = (this: Dispatcher, options: Dispatcher.RequestOptions) => Promise<NodeResponse>
 
 /** Names the connection in `ringhold clients`. Some firewalls also refuse a request without a User-Agent header. */
@@ -55,12 +56,11 @@ export function isLoopback({ hostname }: URL): boolean {
   return /^(127(\.\d+){3}|0\.0\.0\.0|\[::(1|ffff:7f\w\w:\w+)?\]|(.+\.)?localhost\.?)$/.test(hostname)
 }
 
-/** Imports single modules of undici, because its entry point takes several times as long to load. */
 async function loadClient(tls: TlsOptions | undefined): Promise<HttpClient> {
   // @ts-expect-error: undici declares types only for its entry point.
-  const DirectAgent: typeof Agent = (await import('undici/lib/dispatcher/agent.js')).default
+  const DirectAgent = await partOf(import('undici/lib/dispatcher/agent.js'), ({ Agent }) => Agent)
   // @ts-expect-error: the same.
-  const send: Send = (await import('undici/lib/api/api-request.js')).default
+  const send = await partOf<Send>(import('undici/lib/api/api-request.js'), ({ Agent }) => Agent.prototype.request)
   const direct = new DirectAgent({ connect: { ...tls } })
   return async (address, request) => {
     const url = new URL(address)
@@ -78,7 +78,20 @@ async function loadClient(tls: TlsOptions | undefined): Promise<HttpClient> {
 
 async function globalDispatcher(): Promise<Dispatcher> {
   // @ts-expect-error: undici declares types only for its entry point.
-  return (await import('undici/lib/global.js')).default.getGlobalDispatcher()
+  return (await partOf(import('undici/lib/global.js'), (undici) => undici)).getGlobalDispatcher()
+}
+
+/**
+ * Returns the export of one private file of undici, whose entry point takes several times as long to load. If a later
+ * version has moved the file, `select` takes the same part from the entry point.
+ */
+async function partOf<T>(file: Promise<{ default: NoInfer<T> }>, select: (undici: Undici) => T): Promise<T> {
+  try {
+    return (await file).default
+  } catch {
+    // A computed path keeps the entry point out of the image's bundle.
+    return select(await import(import.meta.resolve('undici')))
+  }
 }
 
 /** Rejects as soon as the signal aborts. undici itself would first wait for a connection that is still being opened. */

@@ -1,11 +1,12 @@
 /**
  * Pools of keep-alive HTTP connections to one node. POST requests with commands use undici, which is fast, but takes
- * longer to load than the rest of the SDK. All other requests therefore use the client of Node.js.
+ * longer to load than the rest of the SDK. All other requests therefore use the client of Node.js, which also stands
+ * in if undici cannot be loaded.
  */
 import type { Agent, ClientRequest } from 'node:http'
 import type { LookupFunction } from 'node:net'
 import type { Pool } from 'undici'
-import { type HttpReply, RingholdError } from '../protocol/index.ts'
+import type { HttpReply } from '../protocol/index.ts'
 import { soon, systemRuntime, type Timer, Waiters } from '../time/timers.ts'
 import { builtinClientOf } from '../tuning/reused-buffer-socket.ts'
 import { ConnectTimeout, ownContext, type TlsOptions } from './upgrade.ts'
@@ -54,24 +55,28 @@ export interface PoolOptions {
   readonly tls?: TlsOptions | undefined
 }
 
-let undici: Promise<typeof Pool | RingholdError> | undefined
+let undici: Promise<typeof Pool | undefined> | undefined
 
-/** Returns undici's pool class, or the reason why it cannot be loaded. */
-export function loadUndici(): Promise<typeof Pool | RingholdError> {
-  // Import only the pool's file. The package's entry point installs a global dispatcher, which the application's
-  // `fetch` would then use, and Bun replaces it with a built-in module that lacks the API used here. The magic comment
-  // stops webpack from emitting a separate chunk.
-  // @ts-expect-error: undici declares types only for its entry point.
-  undici ??= import(/* webpackMode: "eager" */ 'undici/lib/dispatcher/pool.js').then(
-    (file: { readonly default: typeof Pool }) => file.default,
-    (cause) =>
-      new RingholdError('RINGHOLD_UNSUPPORTED', {
-        detail: `this call needs the HTTP client undici, which cannot be loaded: ${cause?.message ?? cause}`,
-        advice: 'If the application is bundled as an ES module, define `require` with `createRequire` in a banner.',
-        cause,
-      }),
-  )
+/** Returns undici's pool class, or undefined if it cannot be loaded. */
+export function loadUndici(): Promise<typeof Pool | undefined> {
+  undici ??= importPool()
   return undici
+}
+
+/**
+ * Imports only the pool's file. The package's entry point installs a global dispatcher, which the application's `fetch`
+ * would then use, and Bun replaces it with a built-in module that lacks the API used here.
+ */
+async function importPool(): Promise<typeof Pool | undefined> {
+  try {
+    // The magic comment stops webpack from emitting a separate chunk.
+    // @ts-expect-error: undici declares types only for its entry point.
+    const file = await import(/* webpackMode: "eager" */ 'undici/lib/dispatcher/pool.js')
+    return typeof file.default === 'function' ? file.default : undefined
+  } catch {
+    // The file is private, so a later version may move it. An ES module bundle without `require` cannot load it either.
+    return undefined
+  }
 }
 
 /** Maximum wait for `destroy()`. undici may never resolve it if a connection breaks at the same moment. */
@@ -84,33 +89,34 @@ export class UndiciPool implements HttpPool {
   readonly #options: PoolOptions
   readonly #connections: number
   readonly #prefix: string
-  readonly #underFakeTimers: BuiltinPool
-  #pool: Promise<Pool | RingholdError> | undefined
+  readonly #fallback: BuiltinPool
+  #pool: Promise<Pool | undefined> | undefined
   #isClosed = false
 
   constructor(options: PoolOptions, connections: number) {
     this.#options = options
     this.#connections = connections
-    this.#underFakeTimers = new BuiltinPool(options, { connections, isRepeatable: false })
+    this.#fallback = new BuiltinPool(options, { connections, isRepeatable: false })
     this.#prefix = new URL(options.url).pathname.replace(/\/$/, '')
   }
 
   dispatch(request: PoolRequest, handler: ResponseHandler): Abortable | undefined {
-    if (globalThis.setImmediate !== realSetImmediate) return this.#underFakeTimers.dispatch(request, handler)
+    if (globalThis.setImmediate !== realSetImmediate) return this.#fallback.dispatch(request, handler)
     this.#pool ??= this.#open()
     void this.#pool.then((pool) => {
-      if (pool instanceof RingholdError) handler.onResponseError(undefined, pool)
+      if (pool === undefined) this.#fallback.dispatch(request, handler)
       else pool.dispatch({ ...request, path: this.#prefix + request.path }, handler)
     })
     return undefined
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#underFakeTimers.close(), (await this.#stop())?.close()])
+    const pool = await this.#stop()
+    await Promise.all([this.#fallback.close(), pool?.close()])
   }
 
   async destroy(): Promise<void> {
-    void this.#underFakeTimers.destroy()
+    void this.#fallback.destroy()
     const pool = await this.#stop()
     if (pool === undefined) return
     await new Promise<void>((resolve) => {
@@ -127,13 +133,12 @@ export class UndiciPool implements HttpPool {
   /** Marks the pool as closed, and returns undici's pool if there is one. */
   async #stop(): Promise<Pool | undefined> {
     this.#isClosed = true
-    const pool = await this.#pool
-    return pool instanceof RingholdError ? undefined : pool
+    return await this.#pool
   }
 
-  async #open(): Promise<Pool | RingholdError> {
+  async #open(): Promise<Pool | undefined> {
     const Pool = await loadUndici()
-    if (Pool instanceof RingholdError) return Pool
+    if (Pool === undefined) return undefined
     const { url, connectTimeoutMs, tls, lookup } = this.#options
     // Disable undici's coarse response timeouts, because each call has its own exact deadline.
     const timeouts = {

@@ -1,7 +1,9 @@
+import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
 import { type AddressInfo, createServer as createTcpServer, type Server, type Socket } from 'node:net'
 import { setImmediate as nextIteration } from 'node:timers/promises'
+import { promisify } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { type Test, test } from 'tap'
@@ -110,4 +112,17 @@ test('a request names the CLI in its User-Agent header', async (t) => {
 test('a port that responds in another protocol gets the advice to check the address', async (t) => {
   const redis = createTcpServer((socket) => socket.once('data', () => socket.write('-ERR unknown command\r\n')))
   await t.rejects(surveyFleet([await urlOf(t, redis)], options), { message: /HPE_.*not a Redis port/s })
+})
+
+test('requests work with a version of undici that has moved its private files', async (t) => {
+  const hook =
+    "export const resolve = (name, context, next) => next(name.replace('undici/lib/', 'undici/gone/'), context)"
+  const program = `
+    import { register } from 'node:module'
+    register(${JSON.stringify(`data:text/javascript,${hook}`)})
+    const { httpClient } = await import(${JSON.stringify(import.meta.resolve('#cli/fleet/http-client.js'))})
+    const { body } = await (await httpClient())(process.argv[1], { headers: {}, signal: new AbortController().signal })
+    console.log(await body.text())`
+  const words = ['--input-type=module', '--eval', program, await urlOf(t, createServer(empty))]
+  t.equal((await promisify(execFile)(process.execPath, words, { env: {} })).stdout, '{}\n')
 })
