@@ -157,7 +157,7 @@ service:
   # Example: annotations: { config.linkerd.io/opaque-ports: '7001,7201' }
   annotations: {}
   # The protocol of this Service's port 7001. With `tcp`, a service mesh lets the SDK's streams through, but a gateway
-  # may refuse the Service. The default depends on the cluster and on `allowedHosts`; see "Gateways" in README.md.
+  # may refuse the Service. By default it declares none, except in some clusters with Istio; see "Gateways" in README.md.
   # Example: appProtocol: http
   appProtocol: ''
   # Gives this Service and SERVICE-redis both an IPv4 and an IPv6 address. That needs env.RINGHOLD_HOST set to '::'.

@@ -1,8 +1,8 @@
 # Applications connect to http://ringhold:7001. The SDK discovers the addresses of all pods from there.
 # Redis clients connect to redis://ringhold:7201.
 #
-# Every port is declared as TCP. A service mesh would otherwise detect HTTP, and refuse the upgrade to Ringhold's frames.
-# If an HTTPRoute leads to `clients`, remove that port's appProtocol, because some gateways refuse `tcp`.
+# A service mesh detects HTTP on a port that is not declared as TCP, and then refuses the upgrade to Ringhold's frames.
+# Only `clients` declares no protocol, because some gateways refuse `tcp`. In a mesh, add `appProtocol: tcp` there too.
 apiVersion: v1
 kind: Service
 metadata:
@@ -15,7 +15,6 @@ spec:
     - name: clients
       port: 7001
       targetPort: clients
-      appProtocol: tcp
     - name: resp
       port: 7201
       targetPort: resp

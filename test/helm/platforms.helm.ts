@@ -14,9 +14,12 @@ const objects = await render({
   global: { imagePullSecrets: ['own', { name: 'shared' }] },
 })
 
-test('every port is declared as TCP, and the headless Service lists all ports of a pod', async (t) => {
+test('every port but `clients` is declared as TCP, and the headless Service lists all ports of a pod', async (t) => {
   const ports = objects.all.flatMap(({ kind, spec }) => (kind === 'Service' ? spec.ports : []))
-  t.strictSame([...new Set(ports.map(({ appProtocol }) => appProtocol))], ['tcp'])
+  t.strictSame(
+    ports.filter(({ appProtocol }) => appProtocol !== 'tcp'),
+    [{ name: 'clients', port: 7001, targetPort: 'clients' }],
+  )
   t.strictSame(
     objects
       .get('Service', 'ringhold-peers')

@@ -38,7 +38,7 @@ function checkInPlace(t: Test, before: Objects, after: Objects, title: string): 
   const { RINGHOLD_LEAVE_TIMEOUT_MS: _formerDefault, ...variables } = before.env
   t.hasStrict(after.env, variables)
   t.not(after.pod.spec.containers[0].image, before.pod.spec.containers[0].image)
-  t.equal(after.get('Service', after.get('StatefulSet').metadata.name).spec.ports[0].appProtocol, 'tcp')
+  t.equal(after.get('Service', after.get('StatefulSet').metadata.name).spec.ports[0].appProtocol, undefined)
   t.notMatch(JSON.stringify(after.all), /<nil>|<no value>|%!/)
 }
 
@@ -103,6 +103,18 @@ test('in a cluster with the Gateway API, the Service declares no protocol that w
     t.equal(protocolOf(await upgrade({}, { args: ['--reuse-values'] })), undefined)
     t.equal(protocolOf(await upgrade({ service: { appProtocol: 'tcp' } })), 'tcp')
     t.equal(protocolOf(await render({}, { args: ['--api-versions', Object.keys(kinds).join()] })), undefined)
+  }
+})
+
+test('in a cluster with only Istio, an upgrade keeps the protocol, unless a host name suggests a gateway', async (t) => {
+  for (const version of ['v1', 'v1beta1']) {
+    const { upgrade } = await install(
+      t,
+      {},
+      { path: previous, kinds: { [`networking.istio.io/${version}`]: ['Sidecar'] } },
+    )
+    t.equal(protocolOf(await upgrade({})), 'tcp')
+    t.equal(protocolOf(await upgrade({ allowedHosts: ['cache.example.com'] })), undefined)
   }
 })
 

@@ -4,7 +4,9 @@
 {{- $protocol := $service.appProtocol | default "tcp" | quote }}
 {{- /* A gateway may refuse `tcp`, which would break an existing HTTPRoute. See "Gateways" in README.md. */}}
 {{- $mayHaveGateway := or .Values.allowedHosts (.Capabilities.APIVersions.Has "gateway.networking.k8s.io/v1") }}
-{{- $isDeclared := or $service.appProtocol (not $mayHaveGateway) }}
+{{- $apis := .Capabilities.APIVersions }}
+{{- $hasIstio := or ($apis.Has "networking.istio.io/v1") ($apis.Has "networking.istio.io/v1beta1") ($apis.Has "networking.istio.io/v1alpha3") }}
+{{- $isDeclared := or $service.appProtocol (and $hasIstio (not $mayHaveGateway)) }}
 apiVersion: v1
 kind: Service
 metadata:
