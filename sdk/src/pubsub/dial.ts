@@ -31,7 +31,7 @@ export async function dial(engine: Engine, options: DialOptions): Promise<Ringho
     if (upgraded.error instanceof RingholdError && upgraded.error.code === 'RINGHOLD_UNAUTHORIZED')
       return upgraded.error
     const status = upgraded.type === 'declined' ? upgraded.status : undefined
-    errors.push(status === 401 ? unauthorized(settings.token === undefined) : errorOf(url, status, upgraded.error))
+    errors.push(status === 401 ? unauthorized(settings.token === undefined) : errorOf(url, upgraded))
     if (signal.aborted) break
   }
   const [cause] = errors.filter(({ retryable }) => retryable)
@@ -82,10 +82,19 @@ function candidatesOf({ runtime, fleet, settings: { seeds } }: Engine, { previou
   return shuffled(runtime, [...new Set([...members, ...seeds])]).sort((one, other) => rankOf(one) - rankOf(other))
 }
 
-function errorOf(node: string, status: number | undefined, cause: Error): RingholdError {
+function errorOf(node: string, refusal: Exclude<Upgraded, { type: 'upgraded' }>): RingholdError {
+  const cause = refusal.error
+  const { status, problem } = refusal.type === 'declined' ? refusal : {}
   if (status === undefined || status === 408 || status === 429 || (status >= 500 && status !== 501))
     return connectionFailure(node, { isSent: false, cause }).error
-  if (status === 403) return new RingholdError('RINGHOLD_FORBIDDEN', { node, cause })
+  if (status === 403 && problem?.code === 'RINGHOLD_FORBIDDEN') return new RingholdError(problem.code, { node, cause })
+  if (status === 403)
+    return new RingholdError('RINGHOLD_FORBIDDEN', {
+      detail: `a proxy in front of ${node} refused the upgrade to ${channelProtocol} with status 403`,
+      advice: "Let the proxy forward HTTP upgrades. In a service mesh, declare the node's port as TCP.",
+      node,
+      cause,
+    })
   if (status === 421) return new RingholdError('RINGHOLD_WRONG_HOST', { node, cause })
   return new RingholdError('RINGHOLD_UNSUPPORTED', {
     detail: `no node offers pub/sub; ${node} answered the upgrade to ${channelProtocol} with status ${status}`,
