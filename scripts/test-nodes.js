@@ -30,5 +30,7 @@ function passesOn(major) {
   console.log(`\nNode.js ${stdout.trim()}`)
   // Put this Node.js version first in PATH, because some tests start processes with `env node`.
   const env = { ...process.env, PATH: `${dirname(node)}${delimiter}${process.env.PATH}` }
-  return spawnSync(node, ['test/dist/suite/main.js', 'sdk', 'node'], { cwd: root, env, stdio: 'inherit' }).status === 0
+  // The oldest version also gets the CLI's tests, which would show the use of a newer API.
+  const areas = ['sdk', 'node', ...(major === supported[0] ? ['cli'] : [])]
+  return spawnSync(node, ['test/dist/suite/main.js', ...areas], { cwd: root, env, stdio: 'inherit' }).status === 0
 }

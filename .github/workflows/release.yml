@@ -53,6 +53,8 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     environment: release
+    # Two versions that are published together could both take the tag `latest`.
+    concurrency: publish
     permissions:
       attestations: write
       contents: write

@@ -5,10 +5,10 @@ import { run, spawn } from './command.js'
 import { addressIn, version } from './contents.js'
 
 export const waitAdvice =
-  'npm hides a new version while it scans it. After an upload, wait ten minutes, and then run this command again.'
+  'If a package has just been uploaded, wait ten minutes before you try again, because npm hides it during a scan.'
 export const otherBuildAdvice = 'If the commit has changed, publish it as the next patch version.'
 
-/** Returns whether and under which tag to upload a package. Throws if the registry has another build of its version. */
+/** Returns a package's upload, and whether it is done. Throws if the registry has another build of its version. */
 export function planUpload(name, path) {
   const published = view(`${name}@${version}`, 'dist.integrity')
   if (
@@ -18,12 +18,12 @@ export function planUpload(name, path) {
     throw new Error(
       `nothing was published, because the registry has another build of ${name}@${version}. ${otherBuildAdvice}`,
     )
-  return { name, path, isPublished: published !== undefined, tag: tagOf(name) }
+  return { name, path, isPublished: published !== undefined }
 }
 
-export function upload({ name, path, isPublished, tag }, isDry) {
+export function upload({ name, path, isPublished }, isDry) {
   if (isPublished) return console.error(`release: the registry already has this build of ${name}@${version}`)
-  const words = ['npm', 'publish', path, ...(isDry ? ['--dry-run'] : []), `--tag=${tag}`, ...registryFlags()]
+  const words = ['npm', 'publish', path, ...(isDry ? ['--dry-run'] : []), `--tag=${tagOf(name)}`, ...registryFlags()]
   try {
     // npm needs the terminal to ask for a second factor.
     run(words, { stdio: ['inherit', 2, 2] })
@@ -49,7 +49,7 @@ function view(spec, field) {
   if (status === 0) return answer
   if (answer?.error?.code === 'E404') return undefined
   const reason = answer?.error?.code ?? error?.message ?? `exit code ${status}`
-  throw new Error(`nothing was published, because \`npm view ${spec}\` failed (${reason}). Check RELEASE_NPM_REGISTRY.`)
+  throw new Error(`\`npm view ${spec}\` failed (${reason}). Check RELEASE_NPM_REGISTRY.`)
 }
 
 function registryFlags() {

@@ -7,7 +7,6 @@
  *
  * The checkout names no repository and no registry. The environment's addresses go into temporary copies.
  */
-import { createHash } from 'node:crypto'
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, posix } from 'node:path'
@@ -25,6 +24,7 @@ import {
   root,
   version,
 } from './contents.js'
+import { buildId } from './source.js'
 
 /** A container engine that takes longer to answer counts as absent. */
 const engineTimeoutMs = 20_000
@@ -58,7 +58,7 @@ function packPackages({ folder, repository }, staging) {
   const selection = packages.map(({ workspace }) => `--workspace=${workspace}`)
   // Each package's `prepack` script builds it.
   run(['npm', 'pack', '--loglevel=warn', ...selection, '--pack-destination', staging])
-  const ringholdBuild = buildIdOf(staging)
+  const ringholdBuild = buildId()
   const copies = packages.map(({ workspace, file }, at) => {
     const copy = join(staging, `package-${at}`)
     mkdirSync(copy)
@@ -75,13 +75,6 @@ function packPackages({ folder, repository }, staging) {
     cwd: staging,
     stdio: ['ignore', 'ignore', 2],
   })
-}
-
-/** Returns a digest of the commit and all packages. With it, any one package tells two builds of a version apart. */
-function buildIdOf(staging) {
-  const hash = createHash('sha256').update(outputOf(['git', 'rev-parse', 'HEAD']) ?? '')
-  for (const { file } of packages) hash.update(readFileSync(join(staging, file)))
-  return hash.digest('hex')
 }
 
 /** Drops the scripts, which need the checkout, and names the repository, which npm's provenance requires. */

@@ -23,6 +23,7 @@ import {
   version,
 } from './contents.js'
 import { otherBuildAdvice, planUpload, upload, waitAdvice } from './npm-registry.js'
+import { buildId } from './source.js'
 
 main('npm run release:publish -- [FOLDER] [--dry-run]', ['dry-run'], (chosen, flags) => {
   // Without the `--`, npm keeps the flag for itself and passes it on in this variable.
@@ -31,6 +32,7 @@ main('npm run release:publish -- [FOLDER] [--dry-run]', ['dry-run'], (chosen, fl
   const charts = `oci://${addressIn('RELEASE_OCI_REGISTRY', { isRequired: true })}`
   const folder = folderOf(chosen)
   checkComplete(folder)
+  checkCurrent(folder)
   const [sdk, ...dependents] = packages.map(({ name, file }) => planUpload(name, join(folder, file)))
 
   const helm = isDry ? 'helm' : outputOf([process.execPath, 'scripts/helm.js'], { stdio: ['ignore', 'pipe', 2] })
@@ -62,4 +64,16 @@ function checkComplete(folder) {
   const path = join(folder, checksumsFile)
   if (!existsSync(path) || readFileSync(path, 'utf8') !== checksumsOf(folder))
     throw new Error(`the release in ${folder} is incomplete or damaged. Run npm run release.`)
+}
+
+/** The image is built now, from the checkout, so the packages and the chart must still belong to it. */
+function checkCurrent(folder) {
+  const read = (archive, file) => outputOf(['tar', '-xzOf', archive, file], { cwd: folder }) ?? ''
+  if (!read(packages[0].file, 'package/package.json').includes(buildId()))
+    throw new Error(`the checkout has changed since ${folder} was packed. Run npm run release.`)
+  const [image] = /\S+\/ringhold-node$/m.exec(read(chartFile, 'ringhold/values.yaml').replace(/#.*/g, '')) ?? []
+  if (image === undefined)
+    console.error('release: the chart was packed without RELEASE_OCI_REGISTRY, so its users must name the image')
+  else if (image !== imageName())
+    throw new Error(`the chart uses ${image} instead of ${imageName()}. Run npm run release.`)
 }

@@ -13,6 +13,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { type Test, test } from 'tap'
 import { stubPrograms } from './stub-programs.ts'
 
@@ -86,14 +87,24 @@ test('publishing', async (t) => {
   )
   const [sdk = '', node, cli, chart] = files.map((file) => join(folder, file))
   mkdirSync(join(folder, 'chart'))
-  for (const file of files) writeFileSync(join(folder, file), '')
-  writeFileSync(
-    join(folder, 'SHA256SUMS'),
-    files.map((file) => `${createHash('sha256').digest('hex')}  ${file}\n`).join(''),
-  )
+  const { buildId } = await import(pathToFileURL(join(root, 'scripts/release/source.js')).href)
+  const hashOf = (kind: string, file: string) => createHash(kind).update(readFileSync(resolve(folder, file)))
+  const pack = (ringholdBuild: string) => {
+    for (const name of ['package', 'ringhold']) mkdirSync(join(folder, name), { recursive: true })
+    writeFileSync(join(folder, 'package/package.json'), JSON.stringify({ ringholdBuild }))
+    writeFileSync(join(folder, 'ringhold/values.yaml'), '  repository: registry.example/team/ringhold-node')
+    for (const file of files) execFileSync('tar', ['-czf', file, 'package', 'ringhold'], { cwd: folder })
+    writeFileSync(
+      join(folder, 'SHA256SUMS'),
+      files.map((file) => `${hashOf('sha256', file).digest('hex')}  ${file}\n`).join(''),
+    )
+  }
+  pack(buildId())
   const publish = (scripts = {}, variables = {}, flags: readonly string[] = []) => {
     const { PATH, calls } = stubPrograms(t, { ...emptyRegistries, ...scripts })
     const { status, stderr } = run(root, ['publish', folder, ...flags], {
+      // Git must have the same settings as in this process.
+      ...process.env,
       PATH,
       HELM: 'helm',
       ...addresses,
@@ -119,7 +130,7 @@ test('publishing', async (t) => {
   await t.test('stops at a failure, and later publishes only the parts that are missing', async (t) => {
     t.match(publish({ docker: 'exit 1' }), { status: 1, count: 0 })
     t.match(publish({ helm: 'exit 1' }), { status: 1, count: 3, stderr: 'wait ten minutes' })
-    const integrity = `sha512-${createHash('sha512').digest('base64')}`
+    const integrity = `sha512-${hashOf('sha512', sdk).digest('base64')}`
     for (const answer of [integrity, [integrity]]) {
       const npm = npmWith(`@ringhold/sdk@${version} dist.integrity`, answer)
       t.match(publish({ npm, docker: '' }), { status: 0, count: 3, changes: [/^helm/, node, cli] })
@@ -149,10 +160,13 @@ test('publishing', async (t) => {
     t.match(publish({}, { npm_config_dry_run: 'true' }), dry)
   })
 
-  await t.test('does not begin without an address, or with a damaged release', async (t) => {
+  await t.test('does not begin without an address, or with an outdated or damaged release', async (t) => {
     for (const name of Object.keys(addresses))
       t.match(publish({}, { [name]: '' }), { status: 1, count: 0, stderr: `${name} is not set` })
     t.match(publish({}, { RELEASE_OCI_REGISTRY: 'team' }), { status: 1, count: 0, stderr: 'is malformed' })
+    t.match(publish({}, { RELEASE_OCI_REGISTRY: 'other.example' }), { status: 1, count: 0, stderr: 'the chart uses' })
+    pack('another build')
+    t.match(publish(), { status: 1, count: 0, stderr: 'the checkout has changed' })
     appendFileSync(sdk, '\0')
     t.match(publish(), { status: 1, count: 0, stderr: 'is incomplete or damaged' })
   })
