@@ -6,6 +6,7 @@
  * The survey does not rely on any single node's view. It collects all of them, and agreement.ts and audit.ts compare
  * them.
  */
+
 import { type Status, statuses } from '@ringhold/sdk/membership'
 import {
   addressAdviceOf,
@@ -16,6 +17,7 @@ import {
   type TopologyMember,
 } from '@ringhold/sdk/protocol'
 import { failureReasonOf, fetchTopology, type RequestOptions, timedOutReason } from './node-api.ts'
+import { ownCommand } from './own-command.ts'
 import { type FleetIdentity, isMisdirected, isSameFleet, type Target, targetOf } from './target.ts'
 
 /**
@@ -233,7 +235,7 @@ export class NoNodesError extends RingholdError {
     const reasons = answers.slice(0, 5).map(({ target, silence }) => `${target.url}: ${silence}`)
     const isLocal = (url: string) => /\/\/(127\.0\.0\.1|localhost|\[::1\])\b/.test(url)
     const isAbsent = answers.every(({ target, silence }) => isLocal(target.url) && silence === 'connection refused')
-    const hint = isAbsent ? '. To start a local fleet, run: npx @ringhold/cli up' : ''
+    const hint = isAbsent ? `. To start a local fleet, run: ${ownCommand()} up` : ''
     super('RINGHOLD_NO_NODES', {
       detail: `no node responded (${reasons.join('; ')}${answers.length > 5 ? '; …' : ''})${hint}`,
       advice: answers.find(({ advice }) => advice)?.advice,

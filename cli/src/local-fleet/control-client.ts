@@ -1,7 +1,9 @@
 /** The client side of the control socket, which commands use to talk to the local fleet's supervisor. */
+
 import { createConnection } from 'node:net'
 import { leaveMsMax } from '@ringhold/cache-node/settings'
 import { RingholdError } from '@ringhold/sdk/protocol'
+import { ownCommand } from '../fleet/own-command.ts'
 import { type ControlReply, type ControlRequest, type ControlResult, messageBytesMax } from './control-protocol.ts'
 import type { StateFolder } from './state-folder.ts'
 import { isStopSignal } from './stop-signals.ts'
@@ -87,6 +89,7 @@ function exchange(folder: StateFolder, line: string, timeoutMs: number): Promise
 
 function noLocalFleet({ path }: StateFolder, cause?: Error): RingholdError {
   return new RingholdError('RINGHOLD_NO_LOCAL_FLEET', {
+    advice: `Start one with \`${ownCommand()} up\`. If you started it with RINGHOLD_STATE_DIR, set the same value here.`,
     detail: `no local fleet is running (state directory: ${path})`,
     cause,
   })

@@ -2,7 +2,9 @@
  * The example commands that `ringhold up` prints. They can be pasted unchanged into another terminal, because they
  * contain the fleet's ports, TLS files and state directory, and read its access token from that directory.
  */
+
 import { booleanOf } from '@ringhold/cache-node/settings'
+import { ownCommand } from '../fleet/own-command.ts'
 import { tlsFilesOf } from '../fleet/tls.ts'
 import { mayWrite } from './fleet-security.ts'
 import { schemeOf } from './node-process.ts'
@@ -19,7 +21,7 @@ export function tryThis(nodes: readonly Node[], env: NodeJS.ProcessEnv): string[
   const ringhold = words(
     folder && shell.assign('RINGHOLD_STATE_DIR', shell.quote(folder)),
     token && shell.assign('RINGHOLD_TOKEN', token),
-    'npx @ringhold/cli',
+    ownCommand(),
   )
   const first = nodes[0] as Node
   const other = nodes[Math.min(2, nodes.length - 1)] as Node

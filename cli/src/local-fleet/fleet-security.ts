@@ -1,10 +1,12 @@
 /** Completes and checks the access token and TLS settings of a local fleet before its nodes start. */
+
 import { randomBytes, X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { decodeText } from '@ringhold/cache-node/settings'
 import { TokenList } from '@ringhold/cache-node/tokens'
 import { RingholdError } from '@ringhold/sdk/protocol'
+import { ownCommand } from '../fleet/own-command.ts'
 import { checkPaths } from '../fleet/tls.ts'
 import { schemeOf } from './node-process.ts'
 import { shellSyntax } from './shell-syntax.ts'
@@ -46,7 +48,7 @@ export function checkToken(env: NodeJS.ProcessEnv): void {
     ? `the access token in RINGHOLD_TOKEN or --token is not listed in ${file}`
     : 'RINGHOLD_TOKENS is set, so `ringhold up` needs an access token to check that the nodes are ready'
   const shell = shellSyntax()
-  const example = shell.export('RINGHOLD_TOKEN', `$(npx @ringhold/cli token dev admin --file ${shell.quote(file)})`)
+  const example = shell.export('RINGHOLD_TOKEN', `$(${ownCommand()} token dev admin --file ${shell.quote(file)})`)
   const detail = `${problem}; set RINGHOLD_TOKEN, for example with: ${example}`
   throw new RingholdError('RINGHOLD_BAD_OPTION', { detail })
 }

@@ -298,7 +298,7 @@ export const errorTable = {
   RINGHOLD_NO_LOCAL_FLEET: entry(
     undefined,
     'No local fleet is running',
-    'Start one with `npx @ringhold/cli up`. If you started it with RINGHOLD_STATE_DIR, set the same value here.',
+    'Start one with `ringhold up`. If you started it with RINGHOLD_STATE_DIR, set the same value here.',
   ),
   RINGHOLD_FLEET_RUNNING: entry(
     undefined,
@@ -308,7 +308,7 @@ export const errorTable = {
   RINGHOLD_NODE_UNKNOWN: entry(
     undefined,
     'The local fleet has no node with this name',
-    'Run `npx @ringhold/cli members` to list the nodes.',
+    'Run `ringhold members` to list the nodes.',
   ),
   RINGHOLD_BAD_BACKUP: entry(
     undefined,

@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { test } from 'tap'
+import { ownCommand } from '#cli/fleet/own-command.js'
 import { tryThis } from '#cli/local-fleet/example-commands.js'
 import { checkToken } from '#cli/local-fleet/fleet-security.js'
 import { called, stateFolder } from '../ringhold.ts'
@@ -20,4 +21,9 @@ test('the advice about a missing access token has the syntax of the shell, and q
   t.throws(check, { message: `with: export ${assignment}` })
   t.intercept(process, 'platform', { value: 'win32' })
   t.throws(check, { message: `with: $env:${assignment}` })
+})
+
+test('after an install from a git URL, the examples use the name that npx finds, and forbid a download', async (t) => {
+  t.equal(ownCommand('file:///app/node_modules/ringhold/cli/dist/main.js'), 'npx --no-install ringhold')
+  t.equal(ownCommand('file:///app/node_modules/@ringhold/cli/dist/main.js'), 'npx @ringhold/cli')
 })
