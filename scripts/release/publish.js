@@ -37,6 +37,8 @@ main('npm run release:publish -- [FOLDER] [--dry-run]', ['dry-run'], (chosen, fl
 
   const helm = isDry ? 'helm' : outputOf([process.execPath, 'scripts/helm.js'], { stdio: ['ignore', 'pipe', 2] })
   if (helm === undefined) throw new Error('nothing was published, because Helm is missing.')
+  // Every failure counts as absent, because registries may answer 401 or 403 for a repository that does not exist yet.
+  // If npm has the SDK, it is of this build, so a needless push replaces a part with one from the same source.
   const succeeds = (words) => !isDry && outputOf(words) !== undefined
   const hasImage = succeeds(['docker', 'buildx', 'imagetools', 'inspect', `${imageName()}:${version}`])
   const hasChart = succeeds([helm, 'show', 'chart', `${charts}/ringhold`, `--version=${version}`])
