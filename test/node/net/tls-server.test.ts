@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import type { IncomingMessage, Server } from 'node:http'
+import { createServer, type IncomingMessage, type Server } from 'node:http'
 import { request as httpsRequest, type RequestOptions } from 'node:https'
 import { type AddressInfo, connect, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -140,6 +140,27 @@ test('a declined upgrade over TLS is served as plain HTTP, as are the requests p
   socket.write('GET / HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n')
   socket.write('GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n')
   t.equal((await text(socket)).split('here').length, 3)
+})
+
+test('a declined upgrade does not announce its connection again, with or without TLS', async (t) => {
+  const plain = createServer((_request, response) => response.end('here')).listen(0, '127.0.0.1')
+  t.teardown(() => void plain.close())
+  upgradeTo(plain, [], 'n1')
+  const { server: secure } = await listen(t, { isOptional: true })
+  const offer = 'GET / HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n'
+  for (const [server, event, isEncrypted] of [
+    [plain, 'connection', false],
+    [secure, 'secureConnection', false],
+    [secure, 'secureConnection', true],
+  ] as const) {
+    let events = 0
+    server.on(event, () => events++)
+    const to = { host: '127.0.0.1', port: (server.address() as AddressInfo).port, ca: readFileSync(file('ca.pem')) }
+    const socket = isEncrypted ? connectTls(to) : connect(to)
+    socket.write(`${offer.repeat(3)}GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n`)
+    t.equal((await text(socket)).match(/here/g)?.length, 4)
+    t.equal(events, 1, `${event}, ${isEncrypted ? 'encrypted' : 'in plaintext'}`)
+  }
 })
 
 test('a renewed certificate is used once its key has been replaced too', async (t) => {

@@ -9,7 +9,7 @@
  * A request to upgrade to any other protocol is served as plain HTTP, as RFC 9110 §7.8 allows. Some clients offer h2c
  * on every request.
  */
-import { type IncomingMessage, type Server, ServerResponse } from 'node:http'
+import { createServer, type IncomingMessage, type Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { allCapabilities, channelProtocol, RingholdError, upgradeProtocol } from '@ringhold/sdk/protocol'
 import type { FastifyPluginCallback } from 'fastify'
@@ -17,7 +17,6 @@ import * as Type from 'typebox'
 import { repliesSent } from '../net/connection-end.ts'
 import { rawProblem } from '../net/problems.ts'
 import { hasBody } from '../net/strictness.ts'
-import { serve } from '../net/tls-server.ts'
 import type { ClientRecord } from '../observability/client-list.ts'
 import type { ChannelHost } from './channel-stream.ts'
 import type { SessionHandler } from './handler.ts'
@@ -46,6 +45,12 @@ const upgradeHeaders = new Set(['connection', 'upgrade', 'http2-settings'])
 
 /** From Node 26 on, the HTTP parser reads the body of an upgrade request. Earlier versions leave it in the socket. */
 const isBodyRead = Number.parseInt(process.versions.node, 10) >= 26
+
+/**
+ * The listeners with which Node.js starts to parse HTTP on a socket. A declined upgrade calls only these, because a
+ * second `connection` event would make every other listener count and set up the same socket again.
+ */
+const httpListeners = createServer().listeners('connection')
 
 export interface CommandsOfferOptions {
   readonly streams: Streams
@@ -98,7 +103,7 @@ export function upgradeTo(server: Server, offers: readonly UpgradeOffer[], self:
     if (offer === undefined) {
       const restartHttp = (bytes: Buffer) => {
         socket.unshift(bytes)
-        serve(server, socket)
+        for (const attachParser of httpListeners) attachParser.call(server, socket)
         socket.off('error', onError)
       }
       if (isBodyRead && hasBody(request))
