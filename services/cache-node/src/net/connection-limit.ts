@@ -102,9 +102,7 @@ export class ConnectionLimit {
   }
 
   #add(socket: Socket): void {
-    // Skip known sockets. A socket causes a second 'connection' event if its HTTP upgrade was declined (see
-    // upgrade.ts).
-    if (socket.destroyed || this.#admitted.has(socket) || this.#surplus.has(socket)) return
+    if (socket.destroyed) return
     socket.once('close', () => this.#forget(socket))
     const reason = this.#exceededLimit(socket)
     if (reason === undefined) {

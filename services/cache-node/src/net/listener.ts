@@ -242,8 +242,6 @@ function drainOversizedBodies(app: FastifyInstance): void {
 /** During shutdown, adds `Connection: close` to the last reply on each connection, including requests in flight. */
 function closeConnectionsOnShutdown(app: FastifyInstance, connections = new Set<Socket>()): void {
   app.server.on(servingEvent(app.server), (socket: Socket) => {
-    // Skip known sockets. The event fires again for a socket whose HTTP upgrade was declined (see upgrade.ts).
-    if (connections.has(socket)) return
     connections.add(socket)
     socket.once('close', () => connections.delete(socket))
   })
@@ -312,15 +310,8 @@ export interface AddressLimit {
 /** Enforces the connection limit per IP address. Call it after all other `connection` listeners have been added. */
 export function limitAddresses(server: TcpServer, { connectionsMax, onRefused }: AddressLimit): void {
   const open = new Map<string, number>()
-  /**
-   * The sockets that have been counted. A socket causes a second `connection` event if its request for a protocol
-   * upgrade is declined, and must not be counted twice.
-   */
-  const counted = new WeakSet<Socket>()
   server.prependListener('connection', (socket: Socket) => {
     const { remoteAddress: address = '' } = socket
-    if (counted.has(socket)) return
-    counted.add(socket)
     const count = (open.get(address) ?? 0) + 1
     open.set(address, count)
     socket.once('close', () => {

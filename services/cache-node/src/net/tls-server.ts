@@ -73,7 +73,7 @@ export function newTlsServer(options: TlsServerOptions, listener: RequestListene
       if (first[0] !== handshakeByte && !isOptional) return plaintext.add(socket, first)
       socket.setTimeout(0, giveUp).off('timeout', giveUp).off('error', giveUp)
       socket.unshift(first)
-      if (first[0] !== handshakeByte) serve(server, socket)
+      if (first[0] !== handshakeByte) server.emit(servingEvent(server), socket)
       else for (const startHandshake of handshakeListeners) startHandshake.call(server, socket)
     })
   })
@@ -83,9 +83,4 @@ export function newTlsServer(options: TlsServerOptions, listener: RequestListene
 /** Returns the name of the event that hands a connection to the server's HTTP layer. */
 export function servingEvent(server: Server | SecureServer): 'connection' | 'secureConnection' {
   return 'setSecureContext' in server ? 'secureConnection' : 'connection'
-}
-
-/** Hands a socket to the server's HTTP layer, which parses from the next unread byte. */
-export function serve(server: Server | SecureServer, socket: Socket): void {
-  server.emit(servingEvent(server), socket)
 }
