@@ -155,7 +155,6 @@ test('an invalid operation gets a coded error that names the mistake, and change
   const { ask, operate, batch } = clientOf(await sharedFleet(3), 'operation-errors')
   await operate('k', { type: 'hash.set', fields: { name: 'Ada' } })
   const set = { type: 'hash.set', fields: { a: '1' } }
-  const tooMany = Object.fromEntries(Array.from({ length: 65_537 }, (_, at) => [at, '']))
   const mistakes: readonly (readonly [object, string, RegExp])[] = [
     [{ type: 'hash.get' }, 'BAD_REQUEST', /"field" is missing/],
     [{ type: 'hash.getAll', member: 'a' }, 'BAD_REQUEST', /"member" does not apply to hash.getAll/],
@@ -167,7 +166,6 @@ test('an invalid operation gets a coded error that names the mistake, and change
     [{ ...set, ttlMs: 0 }, 'BAD_TTL', /0/],
     [{ ...set, ttlMs: Date.now() + hour }, 'BAD_TTL', /time/],
     [{ ...set, renewTtl: true }, 'BAD_TTL', /needs a `ttlMs`/],
-    [{ ...set, fields: tooMany }, 'VALUE_TOO_LARGE', /65537/],
     [{ type: 'hash.increment', field: 'a', by: 'inf' }, 'BAD_OPTION', /finite/],
     [{ type: 'hash.increment', field: 'name' }, 'NOT_A_NUMBER', /not a number/],
     [{ type: 'sortedSet.range', offset: -1 }, 'BAD_OPTION', /offset/],
@@ -192,6 +190,20 @@ test('an invalid operation gets a coded error that names the mistake, and change
   t.match(await operate('k', set, { 'ttl-ms': 'soon' }), { body: { code: 'RINGHOLD_BAD_TTL' } })
   t.match(await operate('k', { ...set, fields: { a: 'x'.repeat(2 ** 22) } }), { status: 413 })
   t.match(await ask('POST', 'keys/k/limit', { limit: 1, periodMs: 1 }), { body: { code: 'RINGHOLD_NOT_A_LIMITER' } })
+  t.strictSame((await ask('GET', 'keys/k/fields')).body, { name: 'Ada' })
+})
+
+test('an operation with too many fields is refused, and changes nothing', async (t) => {
+  // On a busy machine, this request stalls the process for so long that nodes with peers would fence themselves.
+  const { ask, operate, batch } = clientOf(await sharedFleet(1), 'operation-fields')
+  const tooMany = Object.fromEntries(Array.from({ length: 65_537 }, (_, at) => [at, '']))
+  const set = { type: 'hash.set', fields: tooMany }
+  const problem = { code: 'RINGHOLD_VALUE_TOO_LARGE', detail: /65537/, executed: 'no' }
+  const [, outcome] = await batch([
+    { ...set, key: 'k', fields: { name: 'Ada' } },
+    { ...set, key: 'k' },
+  ])
+  t.match([(await operate('k', set)).body, outcome], [problem, problem])
   t.strictSame((await ask('GET', 'keys/k/fields')).body, { name: 'Ada' })
 })
 
