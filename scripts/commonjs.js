@@ -41,6 +41,7 @@ async function convert() {
     minifyWhitespace: true,
     minifySyntax: true,
   })
+  for (const file of files.filter((file) => file.endsWith('.js'))) keepImportsOptional(join(folder, file))
   for (const file of files.filter((file) => file.endsWith('.d.ts'))) cpSync(join(dist, file), join(folder, file))
   const { exports } = JSON.parse(readFileSync(manifest, 'utf8'))
   for (const { import: module, require: common } of Object.values(exports)) {
@@ -50,6 +51,15 @@ async function convert() {
   }
   // Write package.json last, because its modification time marks the build as complete.
   writeFileSync(mark, '{ "type": "commonjs" }\n')
+}
+
+/**
+ * esbuild turns `await import()` into a `require` in a callback. This moves it out of the callback, because bundlers
+ * tolerate a missing module only if its `require` is directly inside a `try` block.
+ */
+function keepImportsOptional(file) {
+  const lowered = /await Promise\.resolve\(\)\.then\(\(\)=>(__toESM\(require\("[^"]+"\),1\))\)/g
+  writeFileSync(file, readFileSync(file, 'utf8').replace(lowered, 'await $1'))
 }
 
 /** Starts a line with esbuild's list of exports. Only there does attw find the list, and so a default export. */

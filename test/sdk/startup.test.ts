@@ -53,3 +53,9 @@ test('streams need neither undici nor TLS, and POST requests work even if undici
   const { stdout } = await promisify(execFile)(process.execPath, [program], { env: {} })
   t.strictSame(JSON.parse(stdout), [1, [], 2])
 })
+
+test('both builds can be bundled with a version of undici that has moved its private files', async (t) => {
+  const alias = { undici: stateFolder(t) }
+  for (const file of [entry, join(entry, '../commonjs/index.js')])
+    await t.resolves(build({ entryPoints: [file], alias, bundle: true, platform: 'node', write: false }), file)
+})
