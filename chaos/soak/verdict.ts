@@ -120,7 +120,7 @@ export function rowsOf(result: SoakResult, options: SoakOptions): Row[] {
 
 export function tableOf(rows: readonly Row[]): string {
   const line = ({ name, value, requirement = '', status = '' }: Omit<Row, 'status'> & { status?: string }): string =>
-    `${name.padEnd(36)}${value.padEnd(22)}${requirement.padEnd(16)}${status}`.trimEnd()
+    `${name.padEnd(36)}${value.padEnd(22)}${requirement.padEnd(15)} ${status}`.trimEnd()
   return [{ name: 'measurement', value: 'result', requirement: 'requirement' }, ...rows].map(line).join('\n')
 }
 
