@@ -4,12 +4,15 @@ const { Ringhold, RingholdError } = require('@ringhold/sdk')
 async function main() {
   const cache = await Ringhold.connect({ nodes: process.env.NODES })
   await cache.set('greeting', { text: 'hello' })
-  // This call loads undici. It would also succeed with the SDK's fallback to node:http.
+  await cache.count()
+  // POST requests use undici, but would also succeed with the SDK's fallback to node:http.
   let hasUndici = false
   subscribe('undici:request:create', () => {
     hasUndici = true
   })
-  await cache.count()
+  const posting = await Ringhold.connect({ nodes: process.env.NODES, transport: 'post' })
+  await posting.get('greeting')
+  await posting.close()
   if (!hasUndici) console.log('The SDK could not load undici.')
   const { text } = await cache.get('greeting')
   const error = await cache.set('', 1).catch((error) => error)
