@@ -21,7 +21,9 @@ test('express-session', async () => {
   const app = express()
   const options = { secret: 'secret', resave: false, saveUninitialized: false, rolling: true, cookie: { maxAge } }
   app.use(session({ ...options, store }))
+  let savedCookie
   app.get('/visit', (request, response) => {
+    savedCookie = request.session.cookie
     request.session.visits = (request.session.visits ?? 0) + 1
     response.json(request.session.visits)
   })
@@ -34,7 +36,8 @@ test('express-session', async () => {
   expect(await browser.ask('/visit')).toBe(2)
   expect(await browser.ask('/look')).toBe(2)
   const [[id, { cookie }]] = await all(cache.entries())
-  expect(cookie.originalMaxAge).toBe(maxAge)
+  // `originalMaxAge` can be below `maxAge`, because express-session computes it from two readings of the clock.
+  expect(cookie).toEqual(JSON.parse(JSON.stringify(savedCookie)))
   expect((await cache.getEntry(id)).ttlMs).toBeGreaterThan(maxAge / 2)
   expect(await new Promise((resolve) => store.length((_, length) => resolve(length)))).toBe(1)
   expect(await new Promise((resolve) => store.all((_, all) => resolve(all[0].visits)))).toBe(2)
