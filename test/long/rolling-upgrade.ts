@@ -279,9 +279,18 @@ async function checkScripts(t: Test, ports: readonly number[], stage: number, ke
   const subscriber = new PlainClient(t, ports[stage] as number)
   const channel = `news:${stage}`
   await subscriber.one(`SUBSCRIBE ${channel}`)
-  for (const client of clients) {
-    await until(async () => (await client.one(`PUBLISH ${channel} ready`)) === 1, 'each node knows the subscriber')
-    t.strictSame(await subscriber.next(), ['message', channel, 'ready'])
+  for (const [at, client] of clients.entries()) {
+    // The count of `PUBLISH` leaves out a slow node, so an attempt that returned 0 may be delivered too.
+    const sent: string[][] = []
+    await until(async () => {
+      const text = `ready:${at}:${sent.length}`
+      sent.push(['message', channel, text])
+      return (await client.one(`PUBLISH ${channel} ${text}`)) === 1
+    }, 'each node knows the subscriber')
+    const received: unknown[] = []
+    const hasArrived = (message: unknown) => received.some((other) => isDeepStrictEqual(other, message))
+    while (received.length < sent.length && !hasArrived(sent.at(-1))) received.push(await subscriber.next())
+    t.strictSame(received, [...sent.slice(0, -1).filter(hasArrived), sent.at(-1)], 'messages arrive once and in order')
   }
   const script = `redis.call('PUBLISH', '${channel}', redis.call('INCR', KEYS[1])) return 'done'`
   for (const key of keys) {
