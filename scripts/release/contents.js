@@ -12,7 +12,8 @@ export const packages = ['sdk', 'services/cache-node', 'cli'].map((workspace) =>
 })
 /** The chart has a folder of its own, so that `npm install *.tgz` does not find it. */
 export const chartFile = `chart/ringhold-${version}.tgz`
-export const files = [...packages.map(({ file }) => file), chartFile]
+export const unitFile = 'ringhold@.service'
+export const files = [...packages.map(({ file }) => file), chartFile, unitFile]
 export const checksumsFile = 'SHA256SUMS'
 
 const addressForms = {

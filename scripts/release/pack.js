@@ -1,6 +1,7 @@
 /**
- * `npm run release` packs the SDK, the node, the CLI and the Helm chart into a folder, lists their checksums, and prints
- * the folder's path. The default folder is release/ringhold-VERSION. If a container engine runs, it also builds the image.
+ * `npm run release` packs the SDK, the node, the CLI, the Helm chart and the systemd unit into a folder, lists their
+ * checksums, and prints the folder's path. The default folder is release/ringhold-VERSION. If a container engine runs,
+ * it also builds the image.
  *
  * SHA256SUMS is written last, so a folder that has the file is complete. The folder must be empty or hold an earlier
  * pack of the same version, because `npm install *.tgz` would install any other package in it too.
@@ -22,6 +23,7 @@ import {
   imageName,
   packages,
   root,
+  unitFile,
   version,
 } from './contents.js'
 import { buildId } from './source.js'
@@ -40,6 +42,7 @@ main('npm run release -- [FOLDER] [--image | --no-image]', ['image', 'no-image']
   } finally {
     rmSync(staging, { recursive: true, force: true })
   }
+  cpSync(join(root, 'deploy/systemd', unitFile), join(release.folder, unitFile))
   if (!flags['no-image']) buildImage({ isRequired: flags.image })
   writeFileSync(join(release.folder, checksumsFile), checksumsOf(release.folder))
   return release.folder

@@ -43,13 +43,13 @@ test('a release', { timeout: 10 * patienceMs }, async (t) => {
   const printed = await pack(basename(release))
 
   await t.test(
-    'has the three packages, the chart and their checksums, even if the image cannot be built',
+    'has the three packages, the chart, the unit and their checksums, even if the image cannot be built',
     async (t) => {
       const tarballs = ['sdk', 'cache-node', 'cli'].map((name) => `ringhold-${name}-${version}.tgz`)
       t.equal(printed, `${release}\n`)
-      t.strictSame(readdirSync(release).sort(), ['SHA256SUMS', 'chart', ...tarballs].sort())
+      t.strictSame(readdirSync(release).sort(), ['SHA256SUMS', 'chart', 'ringhold@.service', ...tarballs].sort())
       t.match(calls(), ['docker info', 'podman info', `podman build --tag=ringhold-node:${version}`])
-      const files = [...tarballs, `chart/ringhold-${version}.tgz`]
+      const files = [...tarballs, `chart/ringhold-${version}.tgz`, 'ringhold@.service']
       t.equal(await run('sha256sum --check SHA256SUMS', release), files.map((file) => `${file}: OK\n`).join(''))
     },
   )

@@ -85,6 +85,7 @@ test('publishing', async (t) => {
   const files = ['ringhold-sdk', 'ringhold-cache-node', 'ringhold-cli', 'chart/ringhold'].map(
     (name) => `${name}-${version}.tgz`,
   )
+  files.push('ringhold@.service')
   const [sdk = '', node, cli, chart] = files.map((file) => join(folder, file))
   mkdirSync(join(folder, 'chart'))
   const { buildId } = await import(pathToFileURL(join(root, 'scripts/release/source.js')).href)
