@@ -59,6 +59,12 @@ test('a file that node starts has the strict matching, self-checks and seed of t
   t.match(run("t.skip('b')"), { status: 1, stdout: /not ok - a test was skipped/ })
 })
 
+test("a test's own timeout is off under a debugger", async (t) => {
+  const source = `import { test } from '#tap'
+    test('a', { timeout: 1 }, async (t) => t.resolves(new Promise((resolve) => setTimeout(resolve, 20))))`
+  t.match(node('--inspect=127.0.0.1:0', join(t.testdir({ 'a.test.js': source }), 'a.test.js')), { status: 0 })
+})
+
 test('npx tap names the command that runs a test', async (t) => {
   t.match(node('node_modules/.bin/tap', 'test/suite/strict-match.test.ts'), { status: 2, stderr: /npm test -- FILE/ })
 })

@@ -23,7 +23,10 @@ if (unproxied !== '*') process.env.no_proxy = [unproxied, 'localhost,127.0.0.1']
 // A breakpoint or coverage would exceed tap's timeouts. With coverage, the runner's watchdog still detects hangs.
 if (inspector.url() !== undefined || process.env.NODE_V8_COVERAGE) {
   tap.setTimeout(0)
-  Base.prototype.setTimeout = () => {}
+  // tap also compares a test's duration with this option when the test has ended.
+  Base.prototype.setTimeout = function (this: Base) {
+    delete this.options.timeout
+  }
 }
 // A forked process would inherit this flag, and wait for a debugger of its own.
 process.execArgv = process.execArgv.filter((flag) => !flag.startsWith('--inspect'))
