@@ -80,9 +80,12 @@ const costs: Cost[] = []
 const failed: string[] = []
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-  process.once(signal, () => {
+  process.on(signal, () => {
+    process.exitCode = 128 + constants.signals[signal]
+    waiting.clear()
     interruption.abort()
-    process.exit(128 + constants.signals[signal])
+    // A runner that has test processes exits only when they have ended.
+    if (watches) process.exit()
   })
 }
 process.chdir(root)
@@ -93,6 +96,7 @@ if (watches) {
 }
 await runLane('exclusive', 1)
 await Promise.all([runLane('real-time'), fillIdleTime()])
+if (interruption.signal.aborted) process.exit()
 
 if (recordsCosts) writeCosts(updatedCosts(readCosts(), costs, testFiles()))
 if (costs.length > 1) printSlowest()
@@ -141,6 +145,7 @@ async function runAndReport(group: Group): Promise<void> {
     allowsSkips: process.env.TAP_GREP !== undefined && !process.env.CI,
     signal: interruption.signal,
   })
+  if (interruption.signal.aborted) return
   totals.pass += pass
   totals.fail += fail
   costs.push(...result.costs)

@@ -45,6 +45,7 @@ export interface Cost {
 
 const lowPriority = 10
 const streamEveryMs = 100
+const stopGraceMs = 1_000
 
 export async function runGroup(group: Group, options: RunOptions): Promise<Result> {
   const { log, onOutput } = options
@@ -82,7 +83,11 @@ async function runProcess({ name, files, lane }: Group, options: RunOptions): Pr
   })
   closeSync(descriptor)
   if (lane === 'virtual-time' && child.pid !== undefined) setPriority(child.pid, Math.max(getPriority(), lowPriority))
-  const stop = () => child.kill()
+  const stop = () => {
+    child.kill()
+    // tap handles SIGTERM, which it cannot do while a test blocks the event loop.
+    setTimeout(() => child.kill('SIGKILL'), stopGraceMs).unref()
+  }
   signal.addEventListener('abort', stop)
   const watchdog = new Watchdog(child, limits)
   const [code, ending] = await once(child, 'exit')

@@ -237,6 +237,16 @@ test('the output is streamed while a test runs, and ends with the verdict of the
   t.match(streamed, /ended with 3\n$/)
 })
 
+test('an interruption ends a process whose test blocks the event loop', async (t) => {
+  const compiled = t.testdir({ 'a.test.js': "process.on('SIGTERM', () => {}); console.log('looping'); for (;;);" })
+  const interruption = new AbortController()
+  const onOutput = (text: string) => void (text.includes('looping') && interruption.abort())
+  const { signal } = interruption
+  const options = { compiled, log: join(compiled, 'log'), env: {}, flags: [], limits: patientLimits, signal, onOutput }
+  const { output } = await runGroup({ name: 'group', lane: 'real-time', files: ['a.test'] }, options)
+  t.match(output, /the process ended with SIGKILL\n$/)
+})
+
 test('a property draws the same values in every run, unless SEED is set', async (t) => {
   const source = `import fc from 'fast-check'; import { test } from '#tap'
     test('a', async (t) => t.pass('drawn ' + fc.sample(fc.nat(), 8)))`
