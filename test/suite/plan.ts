@@ -100,6 +100,9 @@ export function filesOfArea(files: readonly string[], area: string): string[] {
     return isListed(file, [path]) && (kindOf(file) === 'test' || hasKindOfFolder(file))
   })
   if (found.length > 0) return found
+  const owner = files.find((file) => kindOf(file) !== 'test' && path.startsWith(`${withoutKind(file)}/`))
+  if (owner !== undefined)
+    throw new PlanError(`${JSON.stringify(area)} does not run by itself; name its test, ${withoutKind(owner)}`)
   const folders = new Set(files.filter((file) => file.includes('/')).map((file) => file.split('/')[0]))
   throw new PlanError(
     `there are no tests in ${JSON.stringify(area)}; name a file or a folder below test/: ${[...folders].join(', ')}`,

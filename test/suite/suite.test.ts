@@ -86,6 +86,7 @@ test('an area is a folder or a file in any spelling, and an unknown area is an e
   t.strictSame(filesOfArea(files, 'b/bugs.proof'), ['b/bugs.proof'])
   for (const area of ['', 'a/ne', 'a/fake.ts', 'test/dist/a/deleted.test.js'])
     t.throws(() => filesOfArea(files, area), /there are no tests in .*: a, b, docker, long$/, area)
+  t.throws(() => filesOfArea(files, 'long/new/app.test.js'), /does not run by itself; name its test, long\/new$/)
 })
 
 test('the tests of a folder share a process, the longest starts first, and a new long test has the machine to itself', async (t) => {

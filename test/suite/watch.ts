@@ -25,7 +25,10 @@ export async function repeatOnChange(
         .flatMap(foldersIn)
         .map((folder) => watch(folder, (_, name) => ignored.test(name ?? '') || resolve()))
     })
-    await round()
+    const running = round()
+    if (await Promise.race([running.then(() => false), changed.then(() => true)]))
+      console.log('# a file has changed, so another round follows this one')
+    await running
     await Promise.race([changed, aborted])
     for (const watcher of watchers) watcher.close()
     await pause(debounceMs)
