@@ -8,13 +8,13 @@
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { join, relative, resolve } from 'node:path'
 import libReport from 'istanbul-lib-report'
 import reports from 'istanbul-reports'
 import { ExecutedCode } from './executed.js'
-import { coverageOf } from './sources.js'
+import { coverageOf, gapsOf } from './sources.js'
 
 const root = resolve(import.meta.dirname, '../..')
 const packages = ['sdk', 'services/cache-node', 'cli']
@@ -47,9 +47,11 @@ function report() {
   )
   const dir = join(root, 'coverage')
   rmSync(dir, { recursive: true, force: true })
-  const context = libReport.createContext({ dir, coverageMap: coverageOf(sources, executed.positions()) })
-  const formats = { json: {}, lcovonly: {}, text: { file: 'lines.txt', maxCols: 0 }, html: {}, 'text-summary': {} }
-  for (const [name, options] of Object.entries(formats)) reports.create(name, options).execute(context)
+  const coverageMap = coverageOf(sources, executed.positions())
+  const context = libReport.createContext({ dir, coverageMap })
+  for (const format of ['json', 'lcovonly', 'html', 'text-summary']) reports.create(format, {}).execute(context)
+  const lines = sources.sort().map((path) => `${relative(root, path)}: ${gapsOf(coverageMap.fileCoverageFor(path))}\n`)
+  writeFileSync(join(dir, 'lines.txt'), lines.join(''))
   console.log(
     `Processes and threads: ${executed.processes} merged, ${incomplete} killed while they wrote their coverage.`,
   )

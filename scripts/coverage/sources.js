@@ -13,6 +13,19 @@ export function coverageOf(paths, positions) {
   return map
 }
 
+/** Lists the lines of a file that have not run, and those of which only a part has. */
+export function gapsOf(file) {
+  const unreached = file.getUncoveredLines().map(Number)
+  const places = [
+    ...Object.entries(file.statementMap).flatMap(([id, place]) => (file.s[id] ? [] : place)),
+    ...Object.entries(file.branchMap).flatMap(([id, { locations }]) => locations.filter((_, at) => !file.b[id][at])),
+  ]
+  const partly = new Set(places.map(({ start }) => start.line).filter((line) => !unreached.includes(line)))
+  const lists = Object.entries({ 'not reached': unreached, 'partly reached': [...partly].sort((a, b) => a - b) })
+  const gaps = lists.flatMap(([label, lines]) => (lines.length > 0 ? `${label} ${lines.join(', ')}` : []))
+  return gaps.join('; ') || 'fully reached'
+}
+
 function fileCoverageOf(path, positions) {
   const source = ts.createSourceFile(path, readFileSync(path, 'utf8'), ts.ScriptTarget.Latest, true)
   const hasRun = new Uint8Array(source.end)

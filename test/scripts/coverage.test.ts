@@ -5,7 +5,7 @@ import { build } from 'esbuild'
 import { test } from '#tap'
 
 const { ExecutedCode } = await import(import.meta.resolve('../../../scripts/coverage/executed.js'))
-const { coverageOf } = await import(import.meta.resolve('../../../scripts/coverage/sources.js'))
+const { coverageOf, gapsOf } = await import(import.meta.resolve('../../../scripts/coverage/sources.js'))
 
 const library = `export function lengthOf(word: string): number {
   if (word === 'never')
@@ -13,7 +13,7 @@ const library = `export function lengthOf(word: string): number {
   if (word === 'exits')
     return 5
   // A comment is not a line of code.
-  return word.length
+  return word.length || Date.now()
 }
 export function removedByTheBundler(): number {
   return 0
@@ -35,5 +35,7 @@ test('coverage has the lines of a minified bundle that ran in any process, also 
   }
   t.strictSame(run('exits'), [null, { 2: 1, 3: 0, 4: 1, 5: 1, 7: 0, 10: 0 }])
   t.strictSame(run('killed'), ['SIGKILL', { 2: 1, 3: 0, 4: 1, 5: 1, 7: 1, 10: 0 }])
+  const file = coverageOf([source], executed.positions()).fileCoverageFor(source)
+  t.equal(gapsOf(file), 'not reached 3, 10; partly reached 7')
   t.strictSame(readdirSync(raw), ['partial.json'], 'the merged files are deleted')
 })
