@@ -21,6 +21,8 @@ const searches = {
   'distributed lock': 'using-the-sdk',
   django: 'redis-libraries',
   'connection refused': 'troubleshooting',
+  'ringhold up': 'cli',
+  Ringhold: 'api/sdk/classes/Ringhold',
   LockOptions: 'api/sdk/interfaces/LockOptions',
 }
 
