@@ -57,6 +57,12 @@ test('the environment file can choose the ports, and turn the Redis port off', a
   t.strictSame([port, peerPort, respPort, probedPort('1', file)], [8001, 8101, undefined, 8101])
 })
 
+test("an empty client port or peer port means the instance's own", async (t) => {
+  const file = { RINGHOLD_PORT: '', RINGHOLD_PEER_PORT: '' }
+  const { port, peerPort } = configOf(dryStart('41', file).env)
+  t.strictSame([port, peerPort, probedPort('41', file)], [7041, 7141, 7141])
+})
+
 test('the unit has the settings that the manual quotes for other supervisors', async (t) => {
   const guide = readFileSync(new URL('../../../../docs/production.md', import.meta.url), 'utf8')
   const quoted = guide.match(/^[A-Z][a-z]\w+=.*/gm) ?? []
