@@ -1,3 +1,4 @@
+import { setImmediate as nextIteration } from 'node:timers/promises'
 import { Ringhold, RingholdError } from '#sdk/index.js'
 import { patienceMs, until } from '#support/until.js'
 import { test } from '#tap'
@@ -316,6 +317,8 @@ testEachTransport(
     t.equal(error.code, 'RINGHOLD_NO_NODES')
     for (const { name } of fleet.members) t.ok(error.message.includes(name))
     t.notOk(error.message.includes('(timed out)'), 'the error gives the real cause')
+    // A failed call yields if the iteration has lasted long, which the assertions above can cause.
+    await nextIteration()
     const next = cache.get('a')
     t.ok(await settlesAtOnce(next), 'at once')
     await t.rejects(next, { code: 'RINGHOLD_NO_NODES' })
