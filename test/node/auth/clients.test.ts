@@ -177,6 +177,25 @@ test('a token function that returns only rejected access tokens is asked a limit
   t.equal(calls, 1 + renewalsMax)
 })
 
+test('a token function that fails rejects `connect` with its reason, but a connected client asks it again', async (t) => {
+  const tokens = join(folderOf(t), 'tokens')
+  writeFileSync(tokens, lineOf('app', 'right', ['write']))
+  const node = await startNode({ ...alone, tokens })
+  t.teardown(() => endNode(node))
+  const failures = {
+    'the vault is sealed': () => Promise.reject(new Error('the vault is sealed')),
+    'it did not return a valid access token': async () => undefined as never,
+  }
+  for (const [message, failure] of Object.entries(failures)) {
+    await t.rejects(connect(t, { nodes: node.clientUrl, token: failure }), { code: 'RINGHOLD_UNAUTHORIZED', message })
+    const next: (() => Promise<string>)[] = []
+    const client = await connect(t, { nodes: node.clientUrl, token: () => next.pop()?.() ?? 'right' })
+    next.push(failure)
+    t.match(await client.set('k', 1), { stored: true })
+    t.strictSame(next, [])
+  }
+})
+
 test('removing an access token ends its streams, subscriptions and long polls, and no others', async (t) => {
   const tokens = join(folderOf(t), 'tokens')
   const lines = ['gone', 'kept'].map((name) => lineOf(name, `token-${name}`, ['read']))

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer, type IncomingMessage, type Server } from 'node:http'
 import { request as httpsRequest, type RequestOptions } from 'node:https'
-import { type AddressInfo, connect, type Socket } from 'node:net'
+import { type AddressInfo, connect, createServer as createTcpServer, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
@@ -13,8 +13,9 @@ import { Certificates } from '#node/config/certificates.js'
 import { healthRoutes } from '#node/http/admin/health-routes.js'
 import { newListener } from '#node/net/listener.js'
 import type { TlsOptions } from '#node/net/tls-server.js'
+import { tlsAcceptor } from '#node/resp/tls.js'
 import { upgradeTo } from '#node/session/upgrade.js'
-import { until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.js'
 import tap, { type Test, test } from '#tap'
 import { sendBytes } from '../http/wire.ts'
 
@@ -179,6 +180,44 @@ test('a renewed certificate is used once its key has been replaced too', async (
   copyFileSync(file('n2-key.pem'), files.key)
   await certificates.files.reload(logger)
   await until(async () => (await get(port)).by === 'n2', 'the new certificate')
+})
+
+/** Listens with the TLS of the Redis port, and returns the port. */
+async function listenForRedis(t: Test, certificates: Certificates, handshakeMs: number): Promise<number> {
+  const accept = tlsAcceptor({ certificates, isMutual: false, isOptional: false }, handshakeMs, (socket) =>
+    socket.resume(),
+  )
+  const server = createTcpServer(accept).listen(0, '127.0.0.1')
+  t.teardown(() => server.close())
+  await once(server, 'listening')
+  return (server.address() as AddressInfo).port
+}
+
+test('the Redis port uses a renewed certificate too', async (t) => {
+  const files = { cert: file('redis.pem'), key: file('redis-key.pem'), ca: undefined }
+  const install = (name: string) => {
+    copyFileSync(file(`${name}.pem`), files.cert)
+    copyFileSync(file(`${name}-key.pem`), files.key)
+  }
+  install('n1')
+  const certificates = new Certificates(files)
+  const port = await listenForRedis(t, certificates, patienceMs)
+  const subject = async () => {
+    const socket = connectTls({ host: '127.0.0.1', port, ca: readFileSync(file('ca.pem')) })
+    await once(socket, 'secureConnect')
+    const name = socket.getPeerCertificate().subject.CN
+    await text(socket.end())
+    return name
+  }
+  t.equal(await subject(), 'n1')
+  install('n2')
+  await certificates.files.reload(silent)
+  t.equal(await subject(), 'n2')
+})
+
+test('the Redis port closes a connection that does not begin its handshake', async (t) => {
+  const certificates = new Certificates({ cert: file('n1.pem'), key: file('n1-key.pem'), ca: undefined })
+  t.equal(await text(connect(await listenForRedis(t, certificates, 10), '127.0.0.1')), '')
 })
 
 test('missing or mismatched certificate files are reported at startup', async (t) => {

@@ -274,3 +274,18 @@ test('a server refuses a peer that announces no capabilities', async (t) => {
   t.same(await ask(reclaim(1)), { type: 'refused' })
   t.equal(problems.length, 1)
 })
+
+test('the connection of a peer whose secret was removed is closed after 30 seconds, and no other', async (t) => {
+  const keyring = keyringOf(['current', 'removed'])
+  const { url, sockets } = await peerListener(t, (_request, reply) => reply(noted), { keyring })
+  const peers = ['current', 'removed'].map((secret) => requester(t, url, { keyring: keyringOf([secret]) }))
+  for (const { ask } of peers) t.match(await ask(reclaim(1)), { type: 'reply' })
+  const areClosed = () => Array.from(sockets, ({ destroyed }) => destroyed)
+
+  const timers = t.capture(globalThis, 'setTimeout', setTimeout)
+  keyring.replace(['current'])
+  const [[endGracePeriod, graceMs]] = timers.args() as unknown as [[() => void, number]]
+  t.strictSame([graceMs, areClosed()], [30_000, [false, false]])
+  endGracePeriod()
+  t.strictSame(areClosed(), [false, true])
+})

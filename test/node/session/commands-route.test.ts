@@ -63,6 +63,25 @@ test('a wrong content type, an oversized or truncated body, and too many command
   t.match(repliesIn(many.body).at(-1), { said: 'RINGHOLD_BAD_REQUEST', detail: /1000 commands/ })
 })
 
+test('a chunked body is cut off at the size limit, and the commands beyond it are not executed', async (t) => {
+  const { url } = await streamNode(t)
+  const post = async (list: Parameters<typeof bytesOf>[0]) => {
+    const body = Buffer.concat([helloBytes(), bytesOf(list)])
+    const reply = await send(url, {
+      method: 'POST',
+      path,
+      headers: { ...headers, 'transfer-encoding': 'chunked' },
+      body,
+    })
+    return repliesIn(reply.body)
+      .map(({ said }) => said)
+      .slice(1)
+  }
+  const replies = await post([...'abcdef'].map((key) => commands.set(key, 'x'.repeat(1_000_000))))
+  t.strictSame(replies, ['created', 'created', 'created', 'created', 'RINGHOLD_VALUE_TOO_LARGE'])
+  t.strictSame(await post([...'def'].map((key) => commands.get(key))), ['hit', 'miss', 'miss'])
+})
+
 test('every form of the wait preference is understood, and any other preference gets a warning', async (t) => {
   const { url } = await streamNode(t)
   const warningOf = async (prefer: string) => {

@@ -172,3 +172,22 @@ for (const [how, remove] of Object.entries(removals)) {
     t.equal(writeEntry(store, at('k'), entry(8), 0), 'created')
   })
 }
+
+test('a cache clear is forgotten only when its entries have been freed, so that none comes back', async (t) => {
+  const store = smallStore()
+  const places = Array.from({ length: 1_000 }, (_, row) => at(`row:${row}`, row * 16))
+  for (const place of places) writeEntry(store, place, entry(1), 0)
+  store.invalidate({ cache: 'default', tag: undefined, version: 2, keptUntil: graceMs }, 0)
+  writeEntry(store, at('newer'), entry(3), 0)
+  writeEntry(store, at('tagged'), entry(3, { tags: packTags(['t']) }), 0)
+  t.equal(store.forgetClear('default', 0), false)
+
+  store.sweep(graceMs, 1)
+  while (store.cleanUp());
+  store.invalidate({ cache: 'default', tag: hashOf('t'), version: 4, keptUntil: 2 * graceMs }, graceMs)
+  t.equal(store.forgetClear('default', 0), true)
+  t.equal(store.clearedVersion('default'), -1)
+  t.equal(places.filter((place) => store.read(place, graceMs)).length, 0)
+  t.ok(store.read(at('newer'), graceMs))
+  t.notOk(store.read(at('tagged'), graceMs), 'a later invalidation of a tag still applies')
+})

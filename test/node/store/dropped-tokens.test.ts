@@ -104,3 +104,17 @@ test('a token can be dropped repeatedly before the memory of the first drop is f
       t.fail('not dropped')
   }
 })
+
+test('dropped entries stay invisible when the generation of their token wraps around', async (t) => {
+  const store = smallStore()
+  // A smaller drop would free its entries at once.
+  const perDrop = 257
+  writeEntry(store, at(1), entry('of another token'), 0)
+  for (let drop = 0; drop < 256; drop++) {
+    for (let key = 0; key < perDrop; key++) writeEntry(store, at((drop * perDrop + key) * tokens), entry('v'), 0)
+    store.drop([0])
+  }
+  t.equal(store.read(at(0), 0), undefined)
+  t.ok(store.read(at(1), 0))
+  store.audit()
+})

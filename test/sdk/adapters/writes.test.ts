@@ -122,3 +122,16 @@ test('a session store names the missing option when express-session reads a sess
   const store = sessionStore(cache) as unknown as { createSession(request: object, data: object): object }
   t.throws(() => store.createSession({}, { cookie: {} }), { code: 'RINGHOLD_BAD_OPTION', message: /session\.Store/ })
 })
+
+test("Keyv's deleteMany hands its remaining keys to the client when it gives up in an outage", async (t) => {
+  const given: string[] = []
+  const fail = async (keys: string | string[]) => {
+    given.push(...[keys].flat())
+    throw new RingholdError('RINGHOLD_NO_NODES')
+  }
+  const store = new KeyvRinghold({ delete: fail, deleteMany: fail } as never)
+  store.namespace = 'app'
+  const keys = Array.from({ length: 600 }, (_, at) => `k${at}`)
+  await t.rejects(store.deleteMany(keys), { code: 'RINGHOLD_NO_NODES' })
+  t.equal(given.join(), keys.map((key) => `app::${key}`).join())
+})

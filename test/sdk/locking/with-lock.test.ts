@@ -332,3 +332,26 @@ test('under random faults, a job starts only when every earlier one has ended or
   })
   await t.resolves(fc.assert(property, { numRuns: sampledRuns(100) }))
 })
+
+test('an abort between the grant and the job releases the lock, and the job does not start', async (t) => {
+  // Each round aborts one microtask later, until the job has started first.
+  for (let microtasks = 0, hasStarted = false; !hasStarted; microtasks++) {
+    const { fleet, client } = stage()
+    const caller = new AbortController()
+    const send = fleet.send.bind(fleet)
+    fleet.send = (...args) => {
+      const reply = send(...args)
+      void reply.then(async () => {
+        for (let left = microtasks; left > 0; left--) await undefined
+        hasStarted ||= !caller.signal.aborted && run.lock !== undefined
+        caller.abort()
+      })
+      return reply
+    }
+    const run = client.start({ signal: caller.signal })
+    await fleet.advance(0)
+    run.finish()
+    await fleet.advance(5_000)
+    t.strictSame([run.error?.name, run.lock !== undefined, fleet.holder], ['AbortError', hasStarted, undefined])
+  }
+})

@@ -59,6 +59,15 @@ const anyRecord: fc.Arbitrary<ReplicatedRecord> = fc.oneof(
 const anyKeyReference = fc.record({ cache, key })
 const anyKeyVersion: fc.Arbitrary<KeyVersion> = fc.record({ cache, key, version: whole })
 const anyDigest: fc.Arbitrary<TokenDigest> = fc.record({ token, entries: u32, low: u32, high: u32 })
+const anyFloor = fc.record({ token, version: whole, dropped: whole, ttlMs: u32 })
+const anyFloors = fc.array(anyFloor, { minLength: 1, maxLength: 6 })
+/** The digests of different ring tokens, some of which have a version floor. */
+const anyDigests = fc.uniqueArray(
+  fc
+    .tuple(anyDigest, maybe(anyFloor))
+    .map(([digest, floor]) => (floor ? { ...digest, token: floor.token, floor } : digest)),
+  { maxLength: 6, selector: ({ token }) => token },
+)
 const invalidationFields = { cache, tag: maybe(u32), version: whole, ttlMs: whole }
 const anyInvalidation = fc.oneof(
   fc.record(invalidationFields),
@@ -108,7 +117,7 @@ export const anyRequest: fc.Arbitrary<PeerRequest> = fc.oneof(
   fc.record({ type: type('claim'), ring, tokens: anyTokens }),
   fc.record({ type: type('invalidate'), invalidations: list(anyInvalidation) }),
   fc.record({ type: type('announce'), tokens: anyTokens }),
-  fc.record({ type: type('compare'), digests: list(anyDigest) }),
+  fc.record({ type: type('compare'), digests: anyDigests }),
   fc.record({
     type: type('verify'),
     digest: anyDigest.map(({ entries, low, high }) => ({ entries, low, high })),
@@ -139,26 +148,35 @@ export const anyReply: fc.Arbitrary<PeerReply> = fc.oneof(
     type: type('applied'),
     results: list(fc.constantFrom('stored' as const, 'too-large' as const, 'full' as const)),
   }),
-  fc.record({ type: type('released'), held: anyTokens, digests: list(anyDigest) }),
+  fc.record({ type: type('released'), held: anyTokens, digests: anyDigests }),
   fc.record({
     type: type('released'),
     ...{
       held: anyTokens,
-      digests: list(anyDigest),
+      digests: anyDigests,
       dedupEntries: fc.array(anyDedupEntry, { minLength: 1, maxLength: 6 }),
     },
   }),
   fc.record({
     type: type('released'),
     held: anyTokens,
-    digests: list(anyDigest),
+    digests: anyDigests,
     invalidations: fc.array(anyInvalidation, { minLength: 1, maxLength: 6 }),
   }),
-  fc.record({ type: type('released'), held: anyTokens, digests: list(anyDigest), coveredMs: list(u32) }),
+  fc.record({ type: type('released'), held: anyTokens, digests: anyDigests, coveredMs: list(u32) }),
   fc.record({ type: type('other-ring'), ring }),
-  fc.record({ type: type('compared'), differing: list(anyDigest), known: list(anyDigest) }),
+  fc
+    .tuple(anyDigests, fc.nat(6))
+    .map(([digests, at]) => ({ type: 'compared' as const, differing: digests.slice(0, at), known: digests.slice(at) })),
   fc.record({ type: type('keyVersions'), keyVersions: list(anyKeyVersion), cursor: maybe(whole) }),
   fc.record({ type: type('records'), records: list(anyRecord).map(encodeRecords), cursor: maybe(whole) }),
+  fc.record({ type: type('keyVersions'), keyVersions: list(anyKeyVersion), cursor: maybe(whole), floors: anyFloors }),
+  fc.record({
+    type: type('records'),
+    records: list(anyRecord).map(encodeRecords),
+    cursor: maybe(whole),
+    floors: anyFloors,
+  }),
   fc.record({ type: type('scanned'), keys: list(key), to: token }),
   fc.record({ type: type('permitted'), isAccepted: fc.boolean(), takenOver: shortOrLongTokens }),
   fc.record({

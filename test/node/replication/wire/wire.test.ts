@@ -441,3 +441,16 @@ test('a claim reply keeps the newest deduplication entries when not all of them 
     'a sequence watermark replaces the older entries',
   )
 })
+
+test('a reply that is too large for one message leaves the replies around it intact', async (t) => {
+  const outcome = { type: 'hit', value: new Uint8Array(messageBytesMax), contentType: 'a/b', version: 1 } as const
+  const [writer, reader] = [newWriter(), newReader()]
+  for (const id of [1, 3]) {
+    t.equal(writer.reply(id, { envelope, reply: { type: 'outcome', outcome } }), false)
+    writer.reply(id + 1, { envelope, reply: { type: 'noted' } })
+  }
+  reader.feed(writer.take())
+  const replies: string[] = []
+  while (reader.next()) replies.push(`${reader.id} ${reader.reply().reply.type}`)
+  t.strictSame(replies, ['2 noted', '4 noted'])
+})
