@@ -19,6 +19,8 @@ export function reportProgress(root: Test): void {
   const now = performance.now.bind(performance)
   /** The tests that have started and not ended, outermost first. */
   const running = new Set<Test>()
+  /** The timeouts with which tests have started. Under coverage, tap.ts then removes them from the options. */
+  const timeouts = new WeakMap<Test, number | undefined>()
   const waits = new Set<WaitEvent['wait']>()
   let reportedAt = 0
 
@@ -28,7 +30,7 @@ export function reportProgress(root: Test): void {
       title: Array.from(running, ({ name }) => name).join(' > '),
       declaredMs: Math.max(
         0,
-        ...Array.from(running, ({ options }) => options.timeout ?? 0),
+        ...Array.from(running, (test) => test.options.timeout ?? timeouts.get(test) ?? 0),
         ...Array.from(waits, ({ withinMs }) => withinMs + waitMarginMs),
       ),
     }
@@ -40,6 +42,7 @@ export function reportProgress(root: Test): void {
     })
     parent.on('subtestStart', (test) => {
       if (!running.has(test as Test)) {
+        timeouts.set(test as Test, test.options.timeout)
         watch(test as Test)
         endOnlyOnce(test as Test)
       }

@@ -294,6 +294,10 @@ test('a hung test fails and names itself, unless it declares a longer time', asy
       "test('a', { timeout: 60000 }, (t) => t.test('b', (t) => t.resolves(pause(2000))))",
       { pass: 2, fail: 0 },
     ],
+    'it declares a timeout that is then turned off, as under coverage': [
+      "test('a', { timeout: 60000 }, (t) => { t.setTimeout(0); return t.test('b', (t) => t.resolves(pause(2000))) })",
+      { pass: 2, fail: 0 },
+    ],
     'it waits with a deadline': [
       "test('a', (t) => t.resolves(until(() => pause(2000).then(() => true), 'the pause has ended')))",
       { pass: 2, fail: 0 },

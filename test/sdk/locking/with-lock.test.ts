@@ -336,6 +336,7 @@ test('under random faults, a job starts only when every earlier one has ended or
 test('an abort between the grant and the job releases the lock, and the job does not start', async (t) => {
   // Each round aborts one microtask later, until the job has started first.
   for (let microtasks = 0, hasStarted = false; !hasStarted; microtasks++) {
+    if (microtasks > 100) throw new Error('the job never starts')
     const { fleet, client } = stage()
     const caller = new AbortController()
     const send = fleet.send.bind(fleet)
