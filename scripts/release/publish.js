@@ -16,6 +16,7 @@ import {
   chartFile,
   checksumsFile,
   checksumsOf,
+  files,
   folderOf,
   imageArguments,
   imageName,
@@ -75,7 +76,8 @@ function crossDockerfile() {
 
 function checkComplete(folder) {
   const path = join(folder, checksumsFile)
-  if (!existsSync(path) || readFileSync(path, 'utf8') !== checksumsOf(folder))
+  const hasAllFiles = [checksumsFile, ...files].every((file) => existsSync(join(folder, file)))
+  if (!hasAllFiles || readFileSync(path, 'utf8') !== checksumsOf(folder))
     throw new Error(`the release in ${folder} is incomplete or damaged. Run npm run release.`)
 }
 

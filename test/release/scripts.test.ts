@@ -176,5 +176,7 @@ test('publishing', async (t) => {
     t.match(publish(), { status: 1, count: 0, stderr: 'the checkout has changed' })
     appendFileSync(sdk, '\0')
     t.match(publish(), { status: 1, count: 0, stderr: 'is incomplete or damaged' })
+    rmSync(sdk)
+    t.match(publish(), { status: 1, count: 0, stderr: 'is incomplete or damaged' })
   })
 })
