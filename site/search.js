@@ -21,7 +21,7 @@ export const searchOptions = {
       },
       // Long tables hold many answers, so the length of a section hardly lowers its rank.
       bm25: { k: 1.2, b: 0.1, d: 0.5 },
-      prefix: (term) => term !== 'ringhold',
+      prefix: (term) => !'ringhold'.startsWith(term),
       fuzzy: (term) => term.length > 4 && !term.startsWith('ringhold ') && 0.2,
       weights: { prefix: 0.4, fuzzy: 0.1 },
     },

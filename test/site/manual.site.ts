@@ -22,6 +22,7 @@ const searches = {
   django: 'redis-libraries',
   'connection refused': 'troubleshooting',
   'ringhold up': 'cli',
+  'hash ring': 'how-it-works',
   Ringhold: 'api/sdk/classes/Ringhold',
   LockOptions: 'api/sdk/interfaces/LockOptions',
 }
