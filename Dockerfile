@@ -1,7 +1,9 @@
 # Image with the node and the `ringhold` CLI. `docker compose up --build` starts five nodes; see docker-compose.yml.
 
-# Builders disagree about `--platform`, so only scripts/release/publish.js adds it to this line.
-FROM node:24-bookworm-slim AS build
+# The build's output suits every CPU, so it needs no emulation. Two builders do not set BUILDPLATFORM: Docker's classic
+# builder needs a fallback, and Buildah 1.28 rejects `linux`. Buildah reads the ARG as empty here, and ignores the flag.
+ARG FALLBACK_PLATFORM=linux
+FROM --platform=${BUILDPLATFORM:-$FALLBACK_PLATFORM} node:24-bookworm-slim AS build
 WORKDIR /app
 COPY package.json package-lock.json ./
 COPY sdk/package.json sdk/

@@ -37,8 +37,11 @@ test("the image's files do not keep the modes of the checkout", async (t) => {
   t.notMatch(image, /^COPY (?!--from=build )/m)
 })
 
-test("the image's stages have no flags or variables, which builders parse differently", async (t) => {
-  t.notMatch(read('Dockerfile'), /^FROM .*(--|\$)/m)
+test("the image compiles on the builder's own CPU, also with builders that do not name it", async (t) => {
+  const [fallback, build, image] = read('Dockerfile').match(/^(ARG|FROM) \S+/gm) ?? []
+  t.equal(fallback, 'ARG FALLBACK_PLATFORM=linux', "Docker's classic builder rejects an empty platform")
+  t.match(build, /^FROM --platform=\$\{BUILDPLATFORM:-\$FALLBACK_PLATFORM\}$/, 'Buildah 1.28 rejects a literal linux')
+  t.match(image, /^FROM node:/, "the image itself is for the target's CPU")
 })
 
 test("the image's build installs only the development dependencies that it needs", async (t) => {

@@ -21,7 +21,6 @@ import {
   imageArguments,
   imageName,
   packages,
-  root,
   version,
 } from './contents.js'
 import { otherBuildAdvice, planUpload, upload, waitAdvice } from './npm-registry.js'
@@ -50,14 +49,12 @@ main('npm run release:publish -- [FOLDER] [--dry-run]', ['dry-run'], (chosen, fl
     )
 
   const execute = isDry ? (words) => console.error(`release: would run ${words.join(' ')}`) : run
-  const build = ['docker', 'buildx', 'build', '--file=-', '--platform=linux/amd64,linux/arm64', '--provenance=mode=max']
-  const buildImage = (...more) =>
-    execute([...build, ...more, ...imageArguments()], { input: crossDockerfile(), stdio: ['pipe', 2, 2] })
+  const build = ['docker', 'buildx', 'build', '--platform=linux/amd64,linux/arm64', '--provenance=mode=max']
   // An image that cannot be built must not use up the version. The push then takes it from the builder's cache.
-  if (!sdk.isPublished) buildImage()
+  if (!sdk.isPublished) execute([...build, ...imageArguments()])
   upload(sdk, isDry)
   try {
-    if (!hasImage) buildImage('--push')
+    if (!hasImage) execute([...build, '--push', ...imageArguments()])
     if (!hasChart) execute([helm, 'push', join(folder, chartFile), charts])
   } catch (error) {
     throw new Error(`${error.message} ${waitAdvice}`)
@@ -65,14 +62,6 @@ main('npm run release:publish -- [FOLDER] [--dry-run]', ['dry-run'], (chosen, fl
   for (const each of dependents) upload(each, isDry)
   return isDry ? 'Nothing was published.' : `Published ${version}.`
 })
-
-/** Returns the Dockerfile with its build stage on the builder's own CPU. That stage's output suits every CPU. */
-function crossDockerfile() {
-  return readFileSync(join(root, 'Dockerfile'), 'utf8').replace(
-    /^FROM (?=\S+ AS build$)/m,
-    '$&--platform=$$BUILDPLATFORM ',
-  )
-}
 
 function checkComplete(folder) {
   const path = join(folder, checksumsFile)

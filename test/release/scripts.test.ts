@@ -128,12 +128,6 @@ test('publishing', async (t) => {
     t.match(publish(), { status: 0, count: 5, changes })
   })
 
-  await t.test("runs the image's build stage on the builder's own CPU", async (t) => {
-    const { stderr } = publish({ docker: `${emptyRegistries.docker} && [ "$3" = --file=- ] && grep ^FROM` })
-    const stages = ['FROM --platform=$BUILDPLATFORM node', 'FROM node']
-    t.strictSame(stderr.match(/^FROM [^:]*/gm), [...stages, ...stages])
-  })
-
   await t.test('stops at a failure, and later publishes only the parts that are missing', async (t) => {
     t.match(publish({ docker: 'exit 1' }), { status: 1, count: 0 })
     t.match(publish({ helm: 'exit 1' }), { status: 1, count: 3, stderr: 'wait ten minutes' })
