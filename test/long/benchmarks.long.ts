@@ -121,7 +121,7 @@ test("npm run bench --against runs the other build's SDK and nodes at every secu
 test('npm run bench counts at least three messages for a single replicated write', { timeout }, async (t) => {
   const json = join(t.testdir(), 'results.json')
   const words = ['--parts', 'counts', '--servers', '3', '--scenario', 'writes, 1 in', '--seconds', '0.05']
-  // V8's heap size is an estimate, and can fall by more than one short round allocates. The result is a median.
+  // A round this short occasionally reports a negative allocation, so the test judges the median of several.
   await run('env', [...plainNode, 'bench/main.js', ...words, '--rounds', '9', '--json', json], { cwd: root })
   const [{ messages, readsAndWrites, heapBytes }] = JSON.parse(readFileSync(json, 'utf8')).counts
   t.ok(messages >= 3, 'the record, its acknowledgement and the reply')
