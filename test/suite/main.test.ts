@@ -84,6 +84,22 @@ test('the watch mode repeats after a change, also in a new folder, by renaming, 
   await watching
 })
 
+test('the watch mode says that another round follows a change during a round', async (t) => {
+  const folder = t.testdir()
+  const lines: string[] = []
+  const { log } = console
+  console.log = (line) => lines.push(line)
+  t.teardown(() => Object.assign(console, { log }))
+  const stop = new AbortController()
+  const round = async () => {
+    writeFileSync(join(folder, 'a.ts'), '')
+    stop.abort()
+    await until(() => lines.length > 0, 'the notice is printed')
+  }
+  await repeatOnChange([folder], round, stop.signal)
+  t.strictSame(lines, ['# a file has changed, so another round follows this one'])
+})
+
 test('a lane runs one process for each core that has memory, from two to eight', async (t) => {
   const jobs = (cores: number, memoryGiB: number) => jobsFor(cores, memoryGiB * 2 ** 30)
   t.strictSame([jobs(1, 2), jobs(2, 64), jobs(4.5, 16), jobs(16, 16), jobs(64, 256)], [2, 2, 4, 5, 8])

@@ -214,6 +214,20 @@ test('RENAME is completed although its client disconnects after the copy', async
   t.equal(await other.one('GET to'), '2')
 })
 
+test('RENAME moves the last value and TTL of a member of a group that keeps changing', async (t) => {
+  await redis.one('SELECT 16')
+  t.teardown(() => Promise.all([redis.one('SELECT 0'), other.one('SELECT 0')]))
+  await other.all('SELECT 16', 'SET {busy}from 0 EX 100', 'SET {busy}other 1')
+  const removals = new Set<NodeCommand>()
+  intercept(t, (command) => {
+    if (!Buffer.from(command.operation ?? []).includes('group:write') || removals.has(command)) return undefined
+    const isLast = removals.add(command).size === renameAttemptsMax
+    return other.all('INCR {busy}from', ...(isLast ? ['PERSIST {busy}from'] : []))
+  })
+  const replies = await redis.all('RENAME {busy}from to', 'MGET {busy}from {busy}other to', 'TTL to')
+  t.strictSame(replies, ['+OK', [null, '1', String(renameAttemptsMax)], -1])
+})
+
 test('RENAME overwrites a destination that other clients keep changing', async (t) => {
   await other.all('SET from 1', 'SET to 0')
   let writes = 0
