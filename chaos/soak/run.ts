@@ -234,12 +234,13 @@ export class SoakRun {
       })
       const samples = this.#fleet.running.map((node) => this.#resources.between(node, last.atMs))
       const rss = samples.map((each) => each.at(-1)?.rssMiB.toFixed(0) ?? '-').join('/')
+      const peaks = samples.map((each) => each.at(-1)?.peakMiB.toFixed(0) ?? '-').join('/')
       const cores = samples.map((each) => (each.length > 1 ? coresOf(each).toFixed(2) : '-')).join('/')
       const { user, system } = process.cpuUsage(last.cpu)
       const ownCores = ((user + system) / 1000 / elapsedMs).toFixed(2)
       const { wrong, counts } = this.#result.findings
       this.#log(
-        `${rates.join(', ')}; RSS ${rss} MiB; cores ${cores}, clients ${ownCores}` +
+        `${rates.join(', ')}; RSS ${rss} MiB, peak ${peaks}; cores ${cores}, clients ${ownCores}` +
           `; ${counts.failed} failed, ${wrong} wrong, ${counts.lost} lost`,
       )
       last = { atMs: performance.now(), completed, cpu: process.cpuUsage() }
