@@ -37,7 +37,7 @@ test("the image's files do not keep the modes of the checkout", async (t) => {
   t.notMatch(image, /^COPY (?!--from=build )/m)
 })
 
-test("the image compiles on the builder's own CPU, also with builders that do not name it", async (t) => {
+test("the Dockerfile requests the builder's own CPU, with a fallback for builders that do not name it", async (t) => {
   const [fallback, build, image] = read('Dockerfile').match(/^(ARG|FROM) \S+/gm) ?? []
   t.equal(fallback, 'ARG FALLBACK_PLATFORM=linux', "Docker's classic builder rejects an empty platform")
   t.match(build, /^FROM --platform=\$\{BUILDPLATFORM:-\$FALLBACK_PLATFORM\}$/, 'Buildah 1.28 rejects a literal linux')
