@@ -29,6 +29,7 @@ const releasedLinks = [
   ...['access.md#replace-the-ca', 'using-the-sdk.md#take-a-best-effort-lock'],
   ...['backup.md#kubernetes', 'deploy.md#undo-a-stopped-rollout', 'internals/releasing.md'],
   ...['failures.md', 'near-cache.md', 'stability.md', 'tutorial.md', 'typescript.md'],
+  'production.md#run-nodes-with-systemd',
 ].map((link) => `docs/${link}`)
 
 /** Returns a document's text without its code blocks. */

@@ -12,15 +12,4 @@ export interface Intended {
   boundOf(release: number): number
 }
 
-export const intended: readonly Intended[] = [
-  {
-    name: 'pages fail open beside a burst',
-    reason: 'A read with failOpen ends at its timeout, instead of waiting for the reports of another request.',
-    covers: ({ program, failOpen }, figure) =>
-      program === 'narrow links' &&
-      failOpen &&
-      ['page: loads', 'page: unserved', 'clients: failed open'].includes(figure),
-    // Five pages start per second, and the reports delay those of five seconds by more than their timeout.
-    boundOf: (release) => release + 25,
-  },
-]
+export const intended: readonly Intended[] = []

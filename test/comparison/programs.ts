@@ -370,9 +370,8 @@ async function listings(work: Workload<Ringhold>, client: Ringhold): Promise<voi
   await client.on('ring', onRing).off('ring', onRing).once('ring', onRing).connect()
   await client.ping().catch(() => {})
   await rows.setMany(entriesOf([...keysOf('row', 150), ...keysOf('old', 2_000)], 50), patient)
-  // Version 0.7.0 lacks these two methods, so there is nothing to compare them with.
-  await client.refresh?.('banner', () => 1, { ttlMs, staleMs: ttlMs, timeoutMs: patient.timeoutMs })
-  await client.markStale?.('banner', patient)
+  await client.refresh('banner', () => 1, { ttlMs, staleMs: ttlMs, timeoutMs: patient.timeoutMs })
+  await client.markStale('banner', patient)
   const readAll = async (expected: number, items: AsyncIterable<unknown>) => {
     let count = 0
     for await (const _ of items) count++

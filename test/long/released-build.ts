@@ -28,8 +28,10 @@ export const releases = {
   withLocks: '03965f00a7fba0e2f9e478285360037244110c9e',
   /** Version 0.6.0. */
   withKeyBatches: '98a7444ee9f7617d00c6ae004c8c7a90ec3ed757',
-  /** Version 0.7.0, from which a fleet can upgrade node by node. */
-  previous: 'dac255630deca40927eb996c2f5cdbd7cbff3e9f',
+  /** Version 0.7.0. */
+  withBursts: 'dac255630deca40927eb996c2f5cdbd7cbff3e9f',
+  /** Version 0.8.0, from which a fleet can upgrade node by node. */
+  previous: 'd8dfd038823739ee4811ff5cc155ad86ad426074',
 }
 
 /** Returns the client class of a released version. */

@@ -49,6 +49,7 @@ test('every released SDK works during a rolling upgrade under load that also add
   const WithPubSub = await releasedSdk(releases.withPubSub)
   const WithLocks = await releasedSdk(releases.withLocks)
   const WithKeyBatches = await releasedSdk(releases.withKeyBatches)
+  const WithBursts = await releasedSdk(releases.withBursts)
   const fleet = await previousFleet(t)
   const options = clientOptionsFor(fleet)
   const plainClient: Client = await First.connect(options)
@@ -58,6 +59,7 @@ test('every released SDK works during a rolling upgrade under load that also add
   await using withPubSub = await WithPubSub.connect(options)
   await using withLocks = await WithLocks.connect(options)
   await using withKeyBatches = await WithKeyBatches.connect(options)
+  await using withBursts = await WithBursts.connect(options)
   try {
     await checkUpgrade(t, fleet, {
       plainClient,
@@ -68,6 +70,7 @@ test('every released SDK works during a rolling upgrade under load that also add
         '0.4.0': withPubSub,
         '0.5.0': withLocks,
         '0.6.0': withKeyBatches,
+        '0.7.0': withBursts,
       },
       // RINGHOLD_INSECURE lets the upgraded nodes accept the old nodes, which have no secret.
       upgradedEnv: { RINGHOLD_SECRET: 'the-secret-of-the-fleet', RINGHOLD_INSECURE: '1' },

@@ -3,12 +3,12 @@
 import { Ringhold } from '#sdk/index.js'
 import t, { test } from '#tap'
 import { RollingFleet } from '../end-to-end/rolling-fleet.ts'
-import { releasedNode } from '../long/released-build.ts'
+import { releasedNode, releases } from '../long/released-build.ts'
 import { RedisClient, type Words } from '../node/resp/redis-client.ts'
 
 const env = { RINGHOLD_RESP_PORT: '0' }
 /** The node of version 0.7.0, which is the last without sections. */
-const program = await releasedNode('dac255630deca40927eb996c2f5cdbd7cbff3e9f')
+const program = await releasedNode(releases.withBursts)
 const fleet = await RollingFleet.start(t, { env, program })
 await fleet.whole()
 for (const index of [0, 1]) await fleet.replace(index, { env })
