@@ -54,6 +54,18 @@ test('streams need neither undici nor TLS, and POST requests work even if undici
   t.strictSame(JSON.parse(stdout), [1, [], 2])
 })
 
+test('POST requests work without WebAssembly', async (t) => {
+  const options = { nodes: (await fakeFleet(t, 1)).urls, timeoutMs: patienceMs, connectTimeoutMs: patienceMs }
+  const program = `
+    const { Ringhold } = await import(${JSON.stringify(entry)})
+    const cache = new Ringhold({ ...${JSON.stringify(options)}, transport: 'post' })
+    await cache.set('a', 1)
+    console.log(JSON.stringify(await cache.get('a')))
+    await cache.close()`
+  const words = ['--jitless', '--input-type=module', '--eval', program]
+  t.equal((await promisify(execFile)(process.execPath, words, { env: {} })).stdout, '1\n')
+})
+
 test('both builds can be bundled with a version of undici that has moved its private files', async (t) => {
   const alias = { undici: stateFolder(t) }
   for (const file of [entry, join(entry, '../commonjs/index.js')])

@@ -1,11 +1,11 @@
 /**
  * Pools of keep-alive HTTP connections to one node. POST requests with commands use undici, which is fast, but takes
  * longer to load than the rest of the SDK. All other requests therefore use the client of Node.js, which also stands
- * in if undici cannot be loaded.
+ * in if undici cannot be loaded or cannot run.
  */
 import type { Agent, ClientRequest } from 'node:http'
-import type { LookupFunction } from 'node:net'
-import type { Pool } from 'undici'
+import type { LookupFunction, Socket } from 'node:net'
+import type { buildConnector, Pool } from 'undici'
 import type { HttpReply } from '../protocol/index.ts'
 import { soon, systemRuntime, type Timer, Waiters } from '../time/timers.ts'
 import { builtinClientOf } from '../tuning/reused-buffer-socket.ts'
@@ -41,7 +41,7 @@ export interface HttpPool {
    * it waits for a connection.
    */
   dispatch(request: PoolRequest, handler: ResponseHandler): Abortable | undefined
-  /** Closes the pool gracefully, and resolves when the requests in flight have completed. */
+  /** Closes the pool gracefully, and resolves when the requests in flight have completed. It never rejects. */
   close(): Promise<void>
   /** Closes the pool immediately, failing the requests in flight. */
   destroy(): Promise<void>
@@ -55,26 +55,39 @@ export interface PoolOptions {
   readonly tls?: TlsOptions | undefined
 }
 
-let undici: Promise<typeof Pool | undefined> | undefined
+interface Undici {
+  readonly Pool: typeof Pool
+  readonly buildConnector: (options: buildConnector.BuildOptions) => Connector
+}
 
-/** Returns undici's pool class, or undefined if it cannot be loaded. */
-export function loadUndici(): Promise<typeof Pool | undefined> {
-  undici ??= importPool()
+/** undici's connector. Its declaration omits that it returns the socket. */
+type Connector = (...parameters: Parameters<buildConnector.connector>) => Socket
+
+let undici: Promise<Undici | undefined> | undefined
+
+/** Returns the parts of undici that a pool needs, or undefined if they cannot be used. */
+export function loadUndici(): Promise<Undici | undefined> {
+  undici ??= importUndici()
   return undici
 }
 
 /**
- * Imports only the pool's file. The package's entry point installs a global dispatcher, which the application's `fetch`
- * would then use, and Bun replaces it with a built-in module that lacks the API used here.
+ * Imports only the pool's files. The package's entry point installs a global dispatcher, which the application's
+ * `fetch` would then use, and Bun replaces it with a built-in module that lacks the API used here.
  */
-async function importPool(): Promise<typeof Pool | undefined> {
+async function importUndici(): Promise<Undici | undefined> {
+  // undici's HTTP parser needs WebAssembly, which `node --jitless` turns off.
+  if (!('WebAssembly' in globalThis)) return undefined
   try {
     // The magic comment stops webpack from emitting a separate chunk.
     // @ts-expect-error: undici declares types only for its entry point.
-    const file = await import(/* webpackMode: "eager" */ 'undici/lib/dispatcher/pool.js')
-    return typeof file.default === 'function' ? file.default : undefined
+    const { default: Pool } = await import(/* webpackMode: "eager" */ 'undici/lib/dispatcher/pool.js')
+    // @ts-expect-error: the same.
+    const { default: buildConnector } = await import(/* webpackMode: "eager" */ 'undici/lib/core/connect.js')
+    return typeof Pool === 'function' && typeof buildConnector === 'function' ? { Pool, buildConnector } : undefined
   } catch {
-    // The file is private, so a later version may move it. An ES module bundle without `require` cannot load it either.
+    // The files are private, so a later version may move them. An ES module bundle without `require` cannot load them
+    // either.
     return undefined
   }
 }
@@ -90,6 +103,8 @@ export class UndiciPool implements HttpPool {
   readonly #connections: number
   readonly #prefix: string
   readonly #fallback: BuiltinPool
+  /** The sockets that are still connecting, which undici does not close with its pool. */
+  readonly #opening = new Set<Socket>()
   #pool: Promise<Pool | undefined> | undefined
   #isClosed = false
 
@@ -111,8 +126,8 @@ export class UndiciPool implements HttpPool {
   }
 
   async close(): Promise<void> {
-    const pool = await this.#stop()
-    await Promise.all([this.#fallback.close(), pool?.close()])
+    // undici rejects `close` if the pool has been closed or destroyed before.
+    await Promise.allSettled([this.#fallback.close(), this.#stop().then((pool) => pool?.close())])
   }
 
   async destroy(): Promise<void> {
@@ -127,6 +142,7 @@ export class UndiciPool implements HttpPool {
       const timer = systemRuntime.setTimeout(done, destroyMsMax)
       // Ignore errors from destroying the pool, because its requests have already ended.
       pool.destroy().then(done, done)
+      for (const socket of this.#opening) socket.destroy(closed)
     })
   }
 
@@ -136,19 +152,22 @@ export class UndiciPool implements HttpPool {
     return await this.#pool
   }
 
+  /** Returns undici's pool, or undefined if the fallback gets the requests. It refuses them once it is closed. */
   async #open(): Promise<Pool | undefined> {
-    const Pool = await loadUndici()
-    if (Pool === undefined) return undefined
+    const undici = await loadUndici()
+    if (undici === undefined || this.#isClosed) return undefined
     const { url, connectTimeoutMs, tls, lookup } = this.#options
-    // Disable undici's coarse response timeouts, because each call has its own exact deadline.
-    const timeouts = {
-      connect: { timeout: connectTimeoutMs, ...(lookup && { lookup }), ...tls },
-      headersTimeout: 0,
-      bodyTimeout: 0,
+    const connector = undici.buildConnector({ timeout: connectTimeoutMs, ...(lookup && { lookup }), ...tls })
+    const connect: buildConnector.connector = (target, callback) => {
+      const socket = connector(target, (...result) => {
+        this.#opening.delete(socket)
+        callback(...result)
+      })
+      this.#opening.add(socket)
     }
-    const pool = new Pool(new URL(url).origin, { ...timeouts, connections: this.#connections })
-    if (this.#isClosed) void pool.close()
-    return pool
+    // Disable undici's coarse response timeouts, because each call has its own exact deadline.
+    const timeouts = { headersTimeout: 0, bodyTimeout: 0 }
+    return new undici.Pool(new URL(url).origin, { ...timeouts, connect, connections: this.#connections })
   }
 }
 

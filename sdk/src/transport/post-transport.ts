@@ -71,6 +71,8 @@ export class PostTransport implements Transport {
   readonly #host: PostHost
   readonly #bodyLimit = new BodyLimit()
   #pool: HttpPool
+  /** The replaced pools that are still closing. */
+  readonly #leaving = new Set<HttpPool>()
   #queue: Attempt[] = []
   #sweepAt = pendingMax
   /** Number of POST requests in flight in the current connection pool. */
@@ -80,6 +82,7 @@ export class PostTransport implements Transport {
   /** The time when the current pool last received a response or, before its first response, when it was created. */
   #silentSinceMs: number
   #isScheduled = false
+  #isClosed = false
   /** Bit mask of the capabilities that requests may use. Undefined until a handshake on any transport has completed. */
   capabilities: number | undefined
 
@@ -103,10 +106,12 @@ export class PostTransport implements Transport {
   }
 
   distrust(sinceMs: number): void {
-    if (this.#silentSinceMs >= sinceMs) return
+    if (this.#isClosed || this.#silentSinceMs >= sinceMs) return
     // Replace the connection pool that has stopped responding. Closing it gracefully cannot hang, because its requests
     // end when their commands time out.
-    void this.#pool.close()
+    const pool = this.#pool
+    this.#leaving.add(pool)
+    void pool.close().then(() => this.#leaving.delete(pool))
     this.#pool = this.#host.callPool(this.#options, this.#options.connectionsMax)
     this.#active = 0
     this.#keys = this.#newKeys()
@@ -115,11 +120,13 @@ export class PostTransport implements Transport {
   }
 
   async close(): Promise<void> {
-    await this.#pool.close()
+    this.#isClosed = true
+    await Promise.all([this.#pool, ...this.#leaving].map((pool) => pool.close()))
   }
 
   async destroy(): Promise<void> {
-    await this.#pool.destroy()
+    this.#isClosed = true
+    await Promise.all([this.#pool, ...this.#leaving].map((pool) => pool.destroy()))
   }
 
   #newKeys(): KeysInFlight {
