@@ -71,7 +71,11 @@ export async function proxyEvents(
       ...headersFor(target, token),
       ...(lastEventId !== undefined && { 'last-event-id': String(lastEventId) }),
     }
-    const answer = await send(`${target.url}/v1/events`, { headers, signal: listening.signal }).catch(() => undefined)
+    const opening = new AbortController()
+    const timer = setTimeout(() => opening.abort(), answerMsMax)
+    const signal = AbortSignal.any([listening.signal, opening.signal])
+    const answer = await send(`${target.url}/v1/events`, { headers, signal }).catch(() => undefined)
+    clearTimeout(timer)
     if (answer?.statusCode !== 200) {
       await answer?.body.dump()
       continue

@@ -3,19 +3,22 @@
  * loopback requests to a proxy, and can be replaced by a preloaded module.
  *
  *      a loopback address, or TLS files      a direct connection
- *      any other request                     the global dispatcher, which uses a proxy with NODE_USE_ENV_PROXY=1
+ *      any other request                     the proxy of NODE_USE_ENV_PROXY=1, and a direct connection without one
+ *
+ * Only the request's signal limits the time for connecting and for the response's headers.
  */
 import { addAbortListener } from 'node:events'
+import type { Socket } from 'node:net'
 import type { TlsOptions } from '@ringhold/sdk'
 import { RingholdError } from '@ringhold/sdk/protocol'
-import type { Dispatcher } from 'undici'
+import type { buildConnector, Dispatcher } from 'undici'
 
 export interface NodeRequest {
   /** Default: GET. */
   readonly method?: string
   readonly headers: Record<string, string>
   readonly body?: Buffer
-  /** Ends the request, and also the reading of its response. */
+  /** Ends the request, from opening its connection to reading its response. */
   readonly signal: AbortSignal
 }
 
@@ -26,6 +29,8 @@ export type HttpClient = (url: string, request: NodeRequest) => Promise<NodeResp
 
 type Undici = typeof import('undici')
 type Send = (this: Dispatcher, options: Dispatcher.RequestOptions) => Promise<NodeResponse>
+/** undici's connector. Its declaration omits that it returns the socket. */
+type Connector = (...parameters: Parameters<buildConnector.connector>) => Socket
 
 /** Names the connection in `ringhold clients`. Some firewalls also refuse a request without a User-Agent header. */
 const userAgent = 'ringhold-cli'
@@ -61,13 +66,19 @@ async function loadClient(tls: TlsOptions | undefined): Promise<HttpClient> {
   const DirectAgent = await partOf(import('undici/lib/dispatcher/agent.js'), ({ Agent }) => Agent)
   // @ts-expect-error: the same.
   const send = await partOf<Send>(import('undici/lib/api/api-request.js'), ({ Agent }) => Agent.prototype.request)
-  const direct = new DirectAgent({ connect: { ...tls } })
+  // @ts-expect-error: the same.
+  const connectorOf = await partOf(import('undici/lib/core/connect.js'), (undici) => undici.buildConnector)
+  const connector = connectorOf({ ...tls, timeout: 0 }) as Connector
+  const waiting = new WaitingRequests()
+  const direct = new DirectAgent({ connect: (target, callback) => waiting.connect(connector, target, callback) })
   return async (address, request) => {
     const url = new URL(address)
-    const dispatcher = tls !== undefined || isLoopback(url) ? direct : await globalDispatcher()
+    const proxy = tls !== undefined || isLoopback(url) ? undefined : await proxyFor(request.signal)
     const headers = { 'user-agent': userAgent, ...request.headers }
     const options = { method: 'GET', ...request, headers, origin: url.origin, path: url.pathname + url.search }
-    const response = await untilAborted(send.call(dispatcher, options), request.signal).catch(throwWithCode)
+    request.signal.throwIfAborted()
+    const begin = () => untilAborted(send.call(proxy ?? direct, { ...options, headersTimeout: 0 }), request.signal)
+    const response = await waiting.add(url.host, begin).catch(throwWithCode)
     if (!redirectStatuses.includes(response.statusCode)) return response
     await response.body.dump()
     throw new RingholdError('RINGHOLD_BAD_REPLY', {
@@ -76,9 +87,49 @@ async function loadClient(tls: TlsOptions | undefined): Promise<HttpClient> {
   }
 }
 
-async function globalDispatcher(): Promise<Dispatcher> {
+/**
+ * The requests that wait for a response. undici keeps opening the connection of an aborted request, which would keep
+ * the process alive. It does not say which request a connection is for, so a connection is given up when all requests
+ * that it can be for have ended.
+ */
+class WaitingRequests {
+  readonly #requests = new Set<{ readonly host: string; readonly ended: Promise<void> }>()
+
+  async add(host: string, begin: () => Promise<NodeResponse>): Promise<NodeResponse> {
+    let end = () => {}
+    const request = { host, ended: new Promise<void>((resolve) => (end = resolve)) }
+    this.#requests.add(request)
+    try {
+      return await begin()
+    } finally {
+      this.#requests.delete(request)
+      end()
+    }
+  }
+
+  connect(connector: Connector, target: buildConnector.Options, callback: buildConnector.Callback): void {
+    let isOpening = true
+    const socket = connector(target, (...result) => {
+      isOpening = false
+      callback(...result)
+    })
+    const ends = [...this.#requests].filter(({ host }) => host === target.host).map(({ ended }) => ended)
+    void Promise.all(ends).then(() => isOpening && socket.destroy(new Error('the request was aborted')))
+  }
+}
+
+/** Returns the dispatcher with which one request reaches a proxy, or undefined if the process uses no proxy. */
+async function proxyFor(signal: AbortSignal): Promise<Dispatcher | undefined> {
   // @ts-expect-error: undici declares types only for its entry point.
-  return (await partOf(import('undici/lib/global.js'), (undici) => undici)).getGlobalDispatcher()
+  const global = (await partOf(import('undici/lib/global.js'), (undici) => undici)).getGlobalDispatcher()
+  // The class may come from the copy of undici in Node.js, so `instanceof` cannot tell.
+  const { name } = global.constructor
+  if (name === 'Agent') return undefined
+  if (name !== 'EnvHttpProxyAgent') return global
+  // The global instance has its own timeouts, and its sockets ignore the request's signal.
+  const connect = { signal, timeout: 0 }
+  const options = { connect, proxyTls: connect, requestTls: connect, pipelining: 0 }
+  return new (global.constructor as new (options: object) => Dispatcher)(options)
 }
 
 /**

@@ -6,12 +6,12 @@ import { setImmediate as nextIteration } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { ProxyAgent, setGlobalDispatcher } from 'undici'
+import { EnvHttpProxyAgent, ProxyAgent, setGlobalDispatcher } from 'undici'
 import { isLoopback } from '#cli/fleet/http-client.js'
 import { failureReasonOf, fetchJson, followEvents } from '#cli/fleet/node-api.js'
 import { surveyFleet } from '#cli/fleet/survey.js'
 import { isFree } from '#support/free-ports.js'
-import { patienceMs } from '#support/until.js'
+import { patienceMs, until } from '#support/until.js'
 import { type Test, test } from '#tap'
 
 const options = { timeoutMs: patienceMs, token: undefined }
@@ -78,6 +78,29 @@ test('the timeout covers the handshake, the headers and the body', async (t) => 
     createServer((_request, response) => response.write('{')),
   )
   for (const url of [silent.replace('http', 'https'), silent, endless]) t.equal(await outcomeAt(url, 50), 'timed out')
+})
+
+test('an aborted request closes the connection that it is opening, and leaves that of another request', async (t) => {
+  const sockets: Socket[] = []
+  const silent = createTcpServer((socket) => sockets.push(socket.on('error', () => {}).resume()))
+  const address = await urlOf(t, silent)
+  setGlobalDispatcher(new EnvHttpProxyAgent())
+  t.intercept(process, 'env', { value: { http_proxy: address } })
+  // The first hangs in the TLS handshake, and the second in the proxy's tunnel.
+  for (const url of [address.replace('http', 'https'), 'http://node.test:7001']) {
+    const begin = async () => {
+      const [stop, count] = [new AbortController(), sockets.length]
+      const request = fetchJson({ url }, '/', { timeoutMs: 10 * patienceMs, signal: stop.signal })
+      const ended = t.rejects(request, { name: 'AbortError' })
+      return { stop, ended, socket: await until(() => sockets[count], 'the request connects') }
+    }
+    for (const { stop, ended, socket } of [await begin(), await begin()]) {
+      t.equal(socket.closed, false)
+      stop.abort()
+      await ended
+      await until(() => socket.closed, 'its connection is closed')
+    }
+  }
 })
 
 test('a redirect is reported instead of followed', async (t) => {
