@@ -74,6 +74,8 @@ export function sessionStore<Base extends EventEmitter = EventEmitter>(
   if (tags !== undefined && typeof tags !== 'function')
     throw badOption(`\`tags\` must be a function that returns the tags of a session, not ${String(tags)}`)
   const tagsOf = (data: object) => tags && (tags(data) || [])
+  /** Only express-session calls `touch`. @fastify/session saves a new date, and checks the stored one itself. */
+  const isTouched = Boolean(Store)
   /** The ID under which each session object was read or saved. */
   const storedIds = new WeakMap<object, string>()
   /**
@@ -94,7 +96,7 @@ export function sessionStore<Base extends EventEmitter = EventEmitter>(
   }
 
   async function read(id: string): Promise<Session | null> {
-    const session = await sessionOf(cache, id)
+    const session = await sessionOf(cache, id, { isTouched })
     if (typeof session === 'object' && session !== null) markStored(id, session)
     return session
   }
@@ -135,7 +137,7 @@ export function sessionStore<Base extends EventEmitter = EventEmitter>(
     }
     if (hasCustomGet(cache)) for await (const [id, data] of cache.entries<Session>()) add(id, structuredClone(data))
     else for await (const id of cache.keys()) ids.push(id)
-    const load = async (id: string) => add(id, await sessionOf(cache, id, { failOpen: false }))
+    const load = async (id: string) => add(id, await sessionOf(cache, id, { isTouched, call: { failOpen: false } }))
     for (let at = 0; at < ids.length; at += sessionsPerBatch)
       await Promise.all(ids.slice(at, at + sessionsPerBatch).map(load))
     return sessions
@@ -204,14 +206,18 @@ export function sessionStore<Base extends EventEmitter = EventEmitter>(
 
 /**
  * Returns a copy of a stored session, because the middleware modifies it, and a value from a near cache is frozen.
- * `touch` extends only the entry's TTL, so the cookie's expiry date is moved to match that.
+ * `touch` extends only the entry's TTL, so if the session `isTouched`, the cookie's expiry date is moved to match that.
  */
-async function sessionOf(cache: Cache, id: string, options?: { failOpen: boolean }): Promise<Session | null> {
+async function sessionOf(
+  cache: Cache,
+  id: string,
+  { isTouched, call }: { isTouched: boolean; call?: { failOpen: boolean } },
+): Promise<Session | null> {
   if (hasCustomGet(cache)) return structuredClone(await cache.get<Session>(id)) ?? null
   const startedAt = Date.now()
-  const { value = null, ttlMs } = (await cache.getEntry<Session>(id, options)) ?? {}
+  const { value = null, ttlMs } = (await cache.getEntry<Session>(id, call)) ?? {}
   const session = structuredClone(value)
-  if (ttlMs === undefined || !session?.cookie?.expires) return session
+  if (!isTouched || ttlMs === undefined || !session?.cookie?.expires) return session
   const expiresAt = new Date(startedAt + ttlMs)
   // A small difference is only the latency of the write, which must not move a fixed date with every save.
   const isExtended = expiresAt.getTime() - new Date(session.cookie.expires).getTime() > Math.min(1_000, ttlMs / 10)

@@ -28,6 +28,16 @@ const adapters: Record<string, [set: (value: string, ttl?: number) => Promise<un
     unstorage: [(value, ttl) => storage.setItem('k', value, { ttl }), () => storage.getItem('k')],
   }
 
+test("a store for @fastify/session never moves a cookie's date, even if the clock has passed it", async (t) => {
+  const store = sessionStore(client.cache('dated'))
+  const cookie = { expires: new Date(Date.now() + 1_800_000).toISOString() }
+  await promisify(store.set).call(store, 'id', { cookie })
+  const later = Date.now() + 1_860_000
+  t.capture(Date, 'now', () => later)
+  t.strictSame(await promisify(store.get).call(store, 'id'), { cookie })
+  t.strictSame(await promisify(store.all).call(store), [{ cookie, id: 'id' }])
+})
+
 test("an undefined value in BentoCache's config does not override the driver's options", async (t) => {
   const config = { cache: undefined, prefix: undefined } as never
   await bentoDriver({ cache, prefix: 'mine' }).factory(config).set('k', 'v')
