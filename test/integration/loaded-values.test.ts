@@ -127,3 +127,25 @@ test('wrap passes on `this`', async (t) => {
   const users = { table: 'users', find: client.wrap(nameOf, { key: nameOf }) }
   t.strictSame([await users.find(7), await client.get('users:7')], ['users:7', 'users:7'])
 })
+
+test('refresh runs its loader once for a value that can never be stored', async (t) => {
+  const { client } = await stage(t)
+  const nodes = client.topology?.members.map(({ url }) => url) ?? []
+  const generous = await Ringhold.connect({ nodes, timeoutMs: patienceMs, valueBytesMax: 2 ** 21 })
+  t.teardown(() => generous.destroy())
+  generous.on('error', () => {})
+  const large = 'x'.repeat(2 ** 20 + 1)
+  const rows: [Ringhold, unknown, LoadOptions, string][] = [
+    [client, 1n, {}, 'RINGHOLD_BAD_VALUE'],
+    [client, 1, { ttlMs: () => Number.NaN }, 'RINGHOLD_BAD_TTL'],
+    [client, large, {}, 'RINGHOLD_VALUE_TOO_LARGE'],
+    [generous, large, {}, 'RINGHOLD_VALUE_TOO_LARGE'],
+  ]
+  await client.set('refreshed', 'old')
+  for (const [cache, value, options, code] of rows) {
+    const load = t.captureFn(() => value)
+    await t.rejects(cache.refresh('refreshed', load, options), { code: 'RINGHOLD_LOAD_NOT_STORED', cause: { code } })
+    t.strictSame([load.calls.length, await client.get('refreshed')], [1, 'old'])
+    t.ok((await cache.refresh('never stored', load, options)) === value, 'without an old value, it is returned')
+  }
+})

@@ -354,6 +354,7 @@ interface LoadWait {
 export interface Reloaded {
   readonly value: unknown
   readonly isStored: boolean
+  readonly refusal: Flight['refusal']
 }
 
 /** One call that did not find a fresh value at once. It starts or joins loads, and falls back to stale values. */
@@ -424,7 +425,8 @@ export class Caller {
     const ended = untilAborted<unknown>(isUsable ? this.#wait(wait) : wait.result, signal)
     await (mayBeNested ? unlessDeadlocked(ended, [wait], signal) : ended)
     if (this.#values.size === 0) return undefined
-    return { value: this.#values.get(requested.key), isStored: flight.isStored }
+    if (flight.writing !== undefined) await untilAborted(flight.writing, signal)
+    return { value: this.#values.get(requested.key), isStored: flight.isStored, refusal: flight.refusal }
   }
 
   /**
@@ -445,7 +447,7 @@ export class Caller {
         this.#serveCached(requested)
         continue
       }
-      const joined = (this.#failedJoins?.get(key) ?? 0) < failedJoinsMax ? loads.flightFor(reader) : undefined
+      const joined = this.#flightToJoin(requested)
       const flight = joined ?? loads.begin(reader, typeof tags === 'function' ? [] : tags)
       if (joined === undefined) {
         if (found === 'locked') context.engine.events.report(lockedError(key), true)
@@ -460,6 +462,17 @@ export class Caller {
     for (const { reader, found } of keys) loads.dropLease(reader, found === undefined)
     if (missing.length > 0) void loadAll(this.#request, missing)
     return waits
+  }
+
+  /** Returns another call's load of the key, unless this call should not wait for it. */
+  #flightToJoin({ key, reader }: RequestedKey): Flight | undefined {
+    const { context, settings } = this.#request
+    if ((this.#failedJoins?.get(key) ?? 0) >= failedJoinsMax) return undefined
+    const flight = context.loads.flightFor(reader)
+    if (!flight?.isRefresh || flight.hasStarted || settings.call.waitsFor === 'bursts') return flight
+    // The refresh may wait for its lease until a burst has ended, which a read with `failOpen` does not.
+    const { bursts } = context.engine
+    return bursts.isAheadOf(bursts.job) ? undefined : flight
   }
 
   #waitOf(requested: RequestedKey, flight: Flight, isJoined: boolean): LoadWait {

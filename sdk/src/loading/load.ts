@@ -247,17 +247,20 @@ async function loadTogether(request: LoadRequest, loads: readonly Load[], renewa
     }
   }
   const alarm = limitWaitBehindBurst(request, loaded)
-  await store(request, loaded)
+  const writing = store(request, loaded)
+  if (alarm !== undefined) for (const { load } of loaded) load.flight.writing = writing
+  await writing
   if (alarm !== undefined) request.context.engine.deadlines.remove(alarm)
 }
 
 /**
  * With `failOpen`, gives the callers their values after one timeout if the writes are behind another job's burst. The
- * writes go on. Returns the alarm that does so.
+ * writes go on. Returns the alarm that does so. A refresh waits for its write, but the reads that have joined it do not.
  */
 function limitWaitBehindBurst({ context, settings }: LoadRequest, loaded: readonly Loaded[]): Alarm | undefined {
   const { bursts, deadlines, runtime } = context.engine
-  if (settings.call.waitsFor === 'bursts' || !bursts.isAheadOf(bursts.job)) return undefined
+  const mayHaveImpatientReads = context.settings.failOpen && loaded[0]?.load.flight.isRefresh
+  if ((settings.call.waitsFor === 'bursts' && !mayHaveImpatientReads) || !bursts.isAheadOf(bursts.job)) return undefined
   const { job } = bursts
   const alarm = new Alarm(() => {
     if (job.isBurst || !bursts.isAheadOf(job)) return
@@ -314,6 +317,7 @@ function unstorable(
   const error =
     cause instanceof RingholdError ? cause : new RingholdError('RINGHOLD_LOAD_NOT_STORED', { detail, cause })
   context.engine.events.fail(error, true)
+  load.flight.refusal = error
   return { load, result, tags: fixedTagsOf(settings), write: undefined }
 }
 
@@ -447,7 +451,8 @@ function loadedOf({ context: { engine, target }, settings }: LoadRequest, { load
   try {
     if (value !== undefined) checkSize(value, target.limits)
   } catch (error) {
-    engine.events.fail(error as RingholdError)
+    load.flight.refusal = error as RingholdError
+    engine.events.fail(load.flight.refusal)
     return { load, result, tags, write: undefined }
   }
   const freshMs = ownTtlMs ?? target.ttlMs
@@ -486,7 +491,7 @@ async function store(request: LoadRequest, loaded: readonly Loaded[]): Promise<v
     if (each.write !== undefined && !each.load.flight.isSuperseded && !isCovered(engine, each))
       commands.push(each.write)
   const sentAt = nextTime()
-  const results = await engine.stepAll(
+  const results = await engine.stepAll<SetCommand | DeleteCommand, boolean | RingholdError>(
     commands,
     { ...settings.call, signal: undefined, admission: 'waits' },
     {
@@ -494,7 +499,7 @@ async function store(request: LoadRequest, loaded: readonly Loaded[]): Promise<v
       whenUnreachable: false,
       onError: (error) => {
         engine.events.fail(error)
-        return false
+        return error
       },
     },
   )
@@ -502,7 +507,9 @@ async function store(request: LoadRequest, loaded: readonly Loaded[]): Promise<v
   let at = 0
   for (const each of loaded) {
     const { flight } = each.load
-    flight.isStored = at < commands.length && each.write === commands[at] && results[at++] === true
+    const result = at < commands.length && each.write === commands[at] && results[at++]
+    flight.isStored = result === true
+    if (result instanceof RingholdError && !result.retryable) flight.refusal = result
     flight.end(each.result)
     if (flight.isStored) flight.confirm(sentAt)
     else unstored.push(each)

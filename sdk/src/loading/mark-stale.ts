@@ -14,8 +14,10 @@ import { deleteDecoder, setDecoder } from '../results.ts'
 export const markTriesMax = 5
 
 /** Makes a key's value stale, or deletes the key. Returns whether a stale value remains. */
-export async function markStale(context: CacheContext, key: string, call: CallSettings): Promise<boolean> {
+export async function markStale(context: CacheContext, key: string, settings: CallSettings): Promise<boolean> {
   const { engine, target, loads } = context
+  // The read is part of a write, so it waits behind a burst even with `failOpen`.
+  const call = { ...settings, waitsFor: 'bursts' } as const
   const removal = deleteCommand(target, key, {})
   loads.supersede(removal)
   try {

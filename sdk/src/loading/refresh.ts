@@ -5,7 +5,8 @@
  *        ▲                    │        │
  *        └──── changed ◄──────┘        └─► not stored ─► read again: done, unless the key has a fresh value
  *
- * Such a fresh value may be the old one after a touch, or come from an earlier load, so the key is loaded again.
+ * Such a fresh value may be the old one after a touch, or come from an earlier load, so the key is loaded again,
+ * unless the loaded value itself was refused.
  */
 import { coveredMiss } from '../call/late-invalidations.ts'
 import { getWithTagsCommand } from '../commands.ts'
@@ -39,7 +40,9 @@ export async function refresh<T>(
   if (typeof loader !== 'function') throw badOption('`refresh` requires a function that loads the value')
   const { engine, loads, target } = context
   const { failOpen } = context.settings
-  const settings = loadSettingsOf(options, context, (): [] => [], 'refresh')
+  const given = loadSettingsOf(options, context, (): [] => [], 'refresh')
+  // A refresh is a write, so all of its steps wait behind a burst even with `failOpen`.
+  const settings = { ...given, call: { ...given.call, waitsFor: 'bursts' } } as const
   const command = getWithTagsCommand(target, key)
   const load: LoadRequest['load'] = (_keys, abortable) => loader(loadContextOf(abortable))
   const caller = new Caller({ context, settings, load, isBatch: false }, nextTime(), jobOf(context))
@@ -51,6 +54,7 @@ export async function refresh<T>(
       const found = await engine.step(command, { ...settings.call, failOpen }, versionDecoder)
       if (found === 'locked') throw lockedError(key)
       if (loaded !== undefined && !(typeof found === 'object' && found.freshMs > 0)) break
+      if (loaded?.refusal !== undefined) throw unstorableError(key, loaded.refusal)
       if (tries === refreshTriesMax) throw notReplacedError(key)
       const result = await caller.reload({ key, command, reader, found })
       if (result !== undefined || engine.runtime.now() >= untilMs) tries++
@@ -73,6 +77,14 @@ const versionDecoder: ResultDecoder<GetCommand, Found> = {
     return { version, freshMs, value: undefined }
   },
   whenUnreachable: 'unreachable',
+}
+
+function unstorableError(key: string, cause: RingholdError): RingholdError {
+  return new RingholdError('RINGHOLD_LOAD_NOT_STORED', {
+    detail: `\`refresh\` could not store the loaded value of the key ${JSON.stringify(key.slice(0, 80))} (${cause.code})`,
+    advice: 'The key keeps its old value. Correct what the `cause` describes, or delete the key.',
+    cause,
+  })
 }
 
 function notReplacedError(key: string): RingholdError {

@@ -13,7 +13,7 @@
 import { Task } from '../call/deadlocks.ts'
 import { keyIdOf } from '../call/key-order.ts'
 import type { Encoded } from '../codecs/codec.ts'
-import { type GetCommand, InFlightMap, type Leasing, type Version } from '../protocol/index.ts'
+import { type GetCommand, InFlightMap, type Leasing, type RingholdError, type Version } from '../protocol/index.ts'
 import type { Runtime } from '../time/timers.ts'
 
 /** How a load ended for one caller. 'changed' means that the caller must read the key again. */
@@ -69,6 +69,10 @@ export class Flight {
   isSuperseded = false
   /** Whether the fleet has stored the loaded value. */
   isStored = false
+  /** Why the loaded value was not stored, if another attempt would fail in the same way. */
+  refusal: RingholdError | undefined
+  /** Resolves when the value's write has ended. It is set only if the load may end before that, behind a burst. */
+  writing: Promise<void> | undefined
   /** Whether `refresh` has started the load. */
   isRefresh = false
   /** Whether a caller has got the stale value without waiting for the load. */

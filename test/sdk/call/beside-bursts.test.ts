@@ -44,6 +44,8 @@ const others: Record<string, Start> = {
   set: (cache) => cache.set('k', 1),
   take: (cache) => cache.take('l'),
   update: (cache) => cache.update('m', () => 1),
+  refresh: (cache) => cache.refresh('s', () => 1),
+  markStale: (cache) => cache.markStale('t'),
   limiter: (cache) => cache.limiter('n', { limit: 9, periodMs: 9 }).consume('o'),
   'limiter without a cost': (cache) => cache.limiter('n', { limit: 9, periodMs: 9 }).consume('p', { cost: 0 }),
 }
@@ -107,6 +109,31 @@ test('a burst that begins during a load delays its caller by one timeout, and th
   await time.until(report.then(() => engine.close(5_000)))
   t.match(engine.stats(), { failures: 0, inFlight: 0 })
 })
+
+test('the read of markStale does not fail open behind a burst', async (t) => {
+  const { time, client, engine, report } = await besideReport({ failOpen: true })
+  await time.until(Promise.all([client.markStale('page'), report]))
+  t.match(engine.stats(), { failedOpen: 0, timeouts: 0 })
+})
+
+for (const [step, burstAtMs] of [
+  ['lease', 1],
+  ['write', 100],
+] as const) {
+  test(`a refresh whose ${step} waits behind a burst loads once, and does not hold up a read of its key`, async (t) => {
+    const { time, client } = await slowNode({ failOpen: true })
+    const load = t.captureFn(() => time.sleep(200).then(() => 'new'))
+    const refreshed = timed(time, () => client.refresh('page', load))
+    await time.until(time.sleep(burstAtMs))
+    const report = client.getMany(keysOf('row', 1_200))
+    await time.until(time.sleep(50))
+    const page = await time.until(timed(time, () => client.getOrSet('page', () => 'new')))
+    t.ok(page.value === 'new' && page.tookMs < 4_300, `the read took ${page.tookMs} ms`)
+    const { value, tookMs } = await time.until(refreshed)
+    t.strictSame([value, tookMs > 5_000, load.calls.length], ['new', true, 1])
+    await time.until(report)
+  })
+}
 
 test('reads with failOpen end in time although a burst has used up the in-flight limit', async (t) => {
   for (const isExplicit of [true, false]) {
