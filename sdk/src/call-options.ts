@@ -153,6 +153,8 @@ export const timeoutMsMax = 86_400_000
 /** The default for an omitted options argument. Calls recognize this object and skip validation. */
 export const noOptions: CallOptions = Object.freeze({})
 
+/** The options that accompany `ttlMs` in an object that a program shares between methods. */
+export const stalePeriodNames: readonly string[] = ['staleMs', 'staleIfErrorMs']
 const countNames = new Set(['timeoutMs', 'signal', 'failOpen', 'ttlMs', 'ack', 'initial', 'min', 'max'])
 const builtInLoadDefaults = {
   staleMs: 0,
@@ -261,13 +263,16 @@ export function checkFailOpen(failOpen: unknown): asserts failOpen is boolean {
   if (typeof failOpen !== 'boolean') throw badOption('`failOpen` must be true or false')
 }
 
-/** Throws RINGHOLD_BAD_OPTION if `options` is not an object, or has a property that is not in `names`. */
+/**
+ * Throws RINGHOLD_BAD_OPTION if `options` is not an object, or has a property that is not in `names`. The stale periods
+ * are accepted wherever `ttlMs` is.
+ */
 export function checkNames(options: unknown, names: ReadonlySet<string>, subject: string): void {
   if (typeof options !== 'object' || options === null) {
     throw badOption(`the options of ${subject} must be an object like { ttlMs: 60000 }, not ${String(options)}`)
   }
   for (const name in options) {
-    if (!names.has(name))
+    if (!names.has(name) && !(names.has('ttlMs') && stalePeriodNames.includes(name)))
       throw badOption(`unknown option \`${name}\` for ${subject}; valid options are ${[...names].join(', ')}`)
   }
 }

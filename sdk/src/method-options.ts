@@ -2,7 +2,7 @@
  * The options that each of a cache's basic methods uses, and what happens to the others. Programs share one options
  * object between methods, so an option of another method is refused only if the call would delete more than was asked.
  */
-import { noOptions } from './call-options.ts'
+import { noOptions, stalePeriodNames as stalePeriods } from './call-options.ts'
 import type { Events } from './events.ts'
 import { badOption } from './protocol/bad-option.ts'
 
@@ -10,10 +10,9 @@ const call = ['timeoutMs', 'signal', 'failOpen']
 const conditions = ['ifAbsent', 'ifPresent', 'ifVersion']
 const write = [...call, 'ack', 'minCopies', ...conditions]
 const attributes = ['ttlMs', 'tags', 'contentType']
-const stalePeriods = ['staleMs', 'staleIfErrorMs']
 const selections = ['tags', 'contentType', ...conditions]
 /** The names that all of these methods accept. */
-const sharedNames = new Set([...write, ...attributes, 'onProgress'])
+const sharedNames = new Set([...write, ...attributes, ...stalePeriods, 'onProgress'])
 
 interface Rule {
   readonly own: ReadonlySet<string>
@@ -37,10 +36,14 @@ const rules = {
   set: ruleOf([...write, ...attributes, ...stalePeriods]),
   setMany: ruleOf([...write, ...attributes, ...stalePeriods, 'onProgress']),
   update: ruleOf([...call, 'minCopies', ...attributes]),
-  importEntry: ruleOf(write, attributes, 'Change the entry instead.'),
+  importEntry: ruleOf(write, [...attributes, ...stalePeriods], 'Change the entry instead.'),
   delete: ruleOf(write),
   deleteMany: ruleOf([...write, 'onProgress']),
-  markStale: ruleOf(call, [...conditions, ...attributes, 'minCopies'], 'It invalidates whatever the key holds.'),
+  markStale: ruleOf(
+    call,
+    [...conditions, ...attributes, ...stalePeriods, 'minCopies'],
+    'It invalidates whatever the key holds.',
+  ),
   take: ruleOf(write),
   touch: ruleOf([...write, 'ttlMs'], ['tags'], keepsTags),
   getAndTouch: ruleOf([...write, 'ttlMs'], ['tags'], keepsTags),

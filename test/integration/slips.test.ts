@@ -32,6 +32,27 @@ async function all(items: AsyncIterable<unknown>): Promise<unknown[]> {
   return found
 }
 
+test('an options object with stale periods can be shared wherever one with a TTL can', async (t) => {
+  const { client, warnings } = await setUp(t)
+  const shared = { ttlMs: 60_000, staleMs: 5_000, staleIfErrorMs: 9_000 }
+  await client.set('k', 1, shared)
+  const { contentType } = (await client.exportEntry('k')) ?? {}
+  await client.update('k', () => 2, { ...shared, ...{ staleMs: 20_000 } })
+  await client.touch('k', shared)
+  t.equal((await client.exportEntry('k'))?.contentType, contentType, 'the entry keeps its stale period')
+  t.equal(await client.get('k', shared as object), 2)
+  await client.increment('n', 1, shared)
+  await client.hash('h', 'string', shared).set({ f: '' }, shared)
+  await client.memberSet('m').add('m', shared)
+  await client.sortedSet('s').increment('m', 1, shared)
+  await client.withLock('l', () => 1, shared)
+  await client.delete('k', shared as object)
+  t.strictSame(warnings(), [])
+  await client.markStale('k', { staleMs: 1 } as object)
+  t.strictSame(warnings(), ['RINGHOLD_OPTION_IGNORED'])
+  await t.rejects(client.ping({ staleMs: 1 } as object), { code: 'RINGHOLD_BAD_OPTION' })
+})
+
 test('every option of every method takes effect, is refused, warns or is harmless', async (t) => {
   const { client, warnings } = await setUp(t)
   const samples = {
@@ -91,7 +112,9 @@ test('every option of every method takes effect, is refused, warns or is harmles
         const isReported = warnings().length > 0 || error?.code === 'RINGHOLD_BAD_OPTION'
         // These commands need an entry anyway.
         const isImplied = name === 'ifPresent' && /take|touch/i.test(method)
-        const isHarmless = harmless.includes(name) || name === 'onProgress'
+        // The stale periods come with a shared `ttlMs`, and only a set or a load applies them.
+        const isShared = /^stale/.test(name) && (own.includes('ttlMs') || harmless.includes('ttlMs'))
+        const isHarmless = harmless.includes(name) || name === 'onProgress' || isShared
         if (own.includes(name) ? isReported || !(isRead || isImplied) : !isReported && !isHarmless)
           silent.push(`${method} ${name}`)
       }

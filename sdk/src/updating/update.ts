@@ -41,6 +41,8 @@ import { offersTurns, Turn } from './turn.ts'
 import type { UpdateQueue, UpdateQueues } from './update-queues.ts'
 
 const reservedNames = ['ifAbsent', 'ifPresent', 'ifVersion', 'ack'] as const
+/** An update keeps the entry's stale period, even if its options are shared with `set` and name another one. */
+const noStalePeriod = { staleMs: undefined, staleIfErrorMs: undefined }
 
 /** The options of `update`. `timeoutMs` covers all attempts, including the time spent in `compute`. */
 export interface UpdateOptions extends Omit<SetOptions, (typeof reservedNames)[number] | 'staleMs' | 'staleIfErrorMs'> {
@@ -141,7 +143,10 @@ export async function update<T>(
     })
     const value = await compute(undefined)
     if (validator === undefined || value === undefined) return value
-    return (await validator.outputOfWritten(setCommand(target, key, value, options), call)) as T
+    return (await validator.outputOfWritten(
+      setCommand(target, key, value, { ...options, ...noStalePeriod }),
+      call,
+    )) as T
   } finally {
     round.turn?.release(call)
   }
@@ -309,7 +314,13 @@ async function tryOnce<T>(
   const setOf = (input: unknown) => {
     if (collection !== undefined && isEmptyCollection(collection, input)) return undefined
     const stored = collection === undefined ? input : storedCollectionOf(collection, input)
-    const set = setCommand({ ...target, ttlMs }, key, stored, { ...options, tags, contentType, ...condition })
+    const set = setCommand({ ...target, ttlMs }, key, stored, {
+      ...options,
+      ...noStalePeriod,
+      tags,
+      contentType,
+      ...condition,
+    })
     // Without `ttlMs`, the node keeps the stale period. A node of 0.7.0 would subtract one that was sent a second time.
     const kept = replaced && withStalePeriod(set.contentType, options.ttlMs, staleMs)
     return kept ? { ...set, ...kept } : set
