@@ -1,0 +1,26 @@
+/** Creates certificates with OpenSSL, for the chains that `ringhold certs` does not make. */
+import { execFileSync } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+
+export interface Issued {
+  readonly name: string
+  readonly cert: string
+  readonly key: string
+}
+
+const extensions = {
+  ca: 'basicConstraints=critical,CA:TRUE\nkeyUsage=critical,keyCertSign\n',
+  node: 'keyUsage=digitalSignature\nextendedKeyUsage=serverAuth,clientAuth\nsubjectAltName=IP:127.0.0.1\n',
+}
+
+/** Writes NAME.pem and NAME.key, valid for 30 days, into a folder. Without an issuer, the certificate is self-signed. */
+export function issue(folder: string, name: string, kind: keyof typeof extensions, issuer?: Issued): Issued {
+  const openssl = (line: string) => execFileSync('openssl', line.split(' '), { cwd: folder, stdio: 'pipe' })
+  writeFileSync(join(folder, 'extensions'), extensions[kind])
+  openssl(`req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout ${name}.key -subj /CN=${name} -out csr`)
+  const signer = issuer ? `-CA ${issuer.name}.pem -CAkey ${issuer.name}.key -CAcreateserial` : `-signkey ${name}.key`
+  openssl(`x509 -req -in csr ${signer} -days 30 -extfile extensions -out ${name}.pem`)
+  const read = (ending: string) => readFileSync(join(folder, `${name}.${ending}`), 'utf8')
+  return { name, cert: read('pem'), key: read('key') }
+}
