@@ -32,7 +32,8 @@ function holdStopSignals(): void {
   // Intercept stop signals in `process.emit`, because an event listener could not stop the node's own listeners from
   // receiving them.
   process.emit = ((event: string, ...values: unknown[]) => {
-    if (!isHolding || !isStopSignal(event)) return emit(event, ...values)
+    // SIGHUP stops the supervisor, but not a node, which has no terminal.
+    if (!isHolding || !isStopSignal(event) || event === 'SIGHUP') return emit(event, ...values)
     // Forward the signal to the supervisor. That fails only if the supervisor is gone, in which case the node stops
     // anyway because its stdin closes.
     process.send?.(event, () => undefined)

@@ -9,6 +9,7 @@ import { exitCodeOf } from './config/start-failures.ts'
 import { isAuto } from './config/values.ts'
 import type { CacheNode } from './node.ts'
 import { longestLeaveMs } from './replication/rebalance/handover.ts'
+import { onHangUp } from './runtime/terminal.ts'
 import { freeEarly } from './runtime/tuning/free.ts'
 import { isTestedNodeVersion, testedNodeVersions } from './runtime/tuning/v8-flags.ts'
 import { endLog, helpText, newLogger, newNode, oneLine } from './start-node.ts'
@@ -69,11 +70,20 @@ export async function runNode(): Promise<CacheNode | undefined> {
   return undefined
 }
 
-/** Stops the node gracefully at a signal or an uncaught error, but not at a failed assertion, which it has logged. */
+/**
+ * Stops the node gracefully at a signal or an uncaught error, but not at a failed assertion, which it has logged. SIGHUP
+ * makes it check its files instead, unless its terminal has closed.
+ */
 function stopWithProcess(node: CacheNode): void {
   let hasFailed = false
   let isStopping = false
   const skip: closeWithGrace.AllEvents[] = [...faultSignals, 'uncaughtException', 'unhandledRejection']
+  // Windows sends SIGHUP only when the console closes.
+  if (process.platform !== 'win32') {
+    skip.push('SIGHUP')
+    process.on('SIGHUP', () => isStopping || reloadFiles(node))
+    onHangUp(() => isStopping || close())
+  }
   const { close } = closeWithGrace({ delay: longestLeaveMs(node.config) + stopMsMax, skip }, async () => {
     isStopping = true
     await node.stop()
@@ -87,6 +97,13 @@ function stopWithProcess(node: CacheNode): void {
     hasFailed = true
     close()
   })
+}
+
+/** Checks the watched files now, instead of at their next poll. */
+function reloadFiles({ config, watchedFiles }: CacheNode): void {
+  const logger = newLogger(config)
+  logger.info('checking the watched files')
+  for (const files of Object.values(watchedFiles)) void files?.reload(logger)
 }
 
 function fail(error: unknown): void {

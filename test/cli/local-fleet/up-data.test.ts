@@ -41,6 +41,11 @@ test('up --data saves when every process is signalled, and a signal to one node 
   const fleet = await startFleet(t, ['--nodes', '2', '--no-console', '--data', file])
   await fleet.call(['fill', '200', '--timeout', '1m'])
 
+  // SIGHUP is not held like a stop signal, which would end the hold of the signals below.
+  const log = join(fleet.folder, 'logs', 'node-1.log')
+  process.kill(fleet.node('node-1').pid as number, 'SIGHUP')
+  await until(() => readFileSync(log, 'utf8').includes('checking the watched files'), 'the node checks its files')
+
   process.kill(fleet.node('node-2').pid as number, 'SIGTERM')
   await fleet.until('restarted')
   t.match(fleet.events.at(-2), { event: 'died', node: 'node-2', exit: { code: 0 } })

@@ -1,4 +1,5 @@
-import { EventEmitter } from 'node:events'
+import { execFileSync, spawn } from 'node:child_process'
+import { EventEmitter, once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { runInNewContext } from 'node:vm'
 import { configOf } from '#node/config/config.js'
@@ -61,6 +62,14 @@ test("an empty client port or peer port means the instance's own", async (t) => 
   const file = { RINGHOLD_PORT: '', RINGHOLD_PEER_PORT: '' }
   const { port, peerPort } = configOf(dryStart('41', file).env)
   t.strictSame([port, peerPort, probedPort('41', file)], [7041, 7141, 7141])
+})
+
+test('a reload sends SIGHUP to the main process', async (t) => {
+  const main = spawn('sleep', ['600'])
+  t.teardown(() => main.kill())
+  const [shell = '', ...words] = settingOf('ExecReload', '1')
+  execFileSync(shell, words, { env: { MAINPID: String(main.pid) } })
+  t.strictSame(await once(main, 'exit'), [null, 'SIGHUP'])
 })
 
 test('the unit has the settings that the manual quotes for other supervisors', async (t) => {
