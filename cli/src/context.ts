@@ -8,7 +8,7 @@ import { addressNotes } from './fleet/address-notes.ts'
 import { useTls } from './fleet/http-client.ts'
 import { fetchTopology, type RequestOptions } from './fleet/node-api.ts'
 import { findSeeds, parseSeeds } from './fleet/seeds.ts'
-import { readTls, type TlsFiles, tlsFilesOf } from './fleet/tls.ts'
+import { type TlsFiles, TlsReader, tlsFilesOf } from './fleet/tls.ts'
 import { StateFolder } from './local-fleet/state-folder.ts'
 import { present, type Report, type Terminal } from './output/report.ts'
 import { type Painter, painterFor } from './output/terminal.ts'
@@ -41,6 +41,7 @@ export class Context {
   addressNotes: readonly string[] = []
   readonly #options: GlobalOptions
   readonly #strayPaths = new Set<string>()
+  readonly #tlsReader = new TlsReader()
   readonly #warned = new Set<string>()
 
   constructor(terminal: Terminal, env: NodeJS.ProcessEnv, options: GlobalOptions) {
@@ -100,12 +101,12 @@ export class Context {
   }
 
   /**
-   * TLS options for requests to nodes. The RINGHOLD_TLS_* variables take precedence. Without them, a command that
+   * The current TLS options. The RINGHOLD_TLS_* variables take precedence. Without them, a command that
    * targets the local fleet uses that fleet's certificate files.
    */
   get tls(): TlsOptions | undefined {
     const files = tlsFilesOf(this.env) ?? this.#localTlsFiles()
-    return readTls(files, this.env, (text) => this.warn(text))
+    return this.#tlsReader.read(files, this.env, (text) => this.warn(text))
   }
 
   #localTlsFiles(): TlsFiles | undefined {

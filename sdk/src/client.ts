@@ -73,7 +73,8 @@ export class Ringhold extends CacheClass {
   /**
    * Creates a client like `new Ringhold`, from the environment variables that the CLI reads: RINGHOLD_NODES,
    * RINGHOLD_TOKEN, RINGHOLD_ADDRESS_MAP, RINGHOLD_TLS_CA, RINGHOLD_TLS_CERT and RINGHOLD_TLS_KEY. The options take
-   * precedence. Throws RINGHOLD_BAD_OPTION if no addresses are given, or if a variable or an option is invalid.
+   * precedence. Each new connection uses the current TLS files, or the last usable ones. Throws RINGHOLD_BAD_OPTION if
+   * no addresses are given, or if a variable or an option is invalid.
    */
   static fromEnv(options: EnvOptions = {}): Ringhold {
     return new Ringhold(optionsFrom(process.env, options))

@@ -3,7 +3,8 @@ import type { RingholdOptions } from './options.ts'
 import { parseAddressMap, unquoted, withoutCredentials } from './protocol/addresses.ts'
 import { badOption } from './protocol/bad-option.ts'
 import { bearerTokenOf } from './transport/credentials.ts'
-import type { TlsOptions } from './transport/upgrade.ts'
+import type { Tls } from './transport/tls.ts'
+import { renewedTls, type TlsContents } from './transport/tls-files.ts'
 
 /** The options of `Ringhold.fromEnv`. Each one that is given replaces its environment variable. */
 export type EnvOptions = Omit<RingholdOptions, 'nodes'> & { readonly nodes?: RingholdOptions['nodes'] | undefined }
@@ -42,11 +43,22 @@ function addressMapOf(template: string | undefined): RingholdOptions['addressMap
   return ({ name }) => addressOf(name)
 }
 
-/** Reads the TLS files. As in the CLI, a client certificate counts only together with its key. */
-function tlsOf(ca: string | undefined, cert: string | undefined, key: string | undefined): TlsOptions | undefined {
+/**
+ * Reads the TLS files, and returns a function that gives their current contents. As in the CLI, a client certificate
+ * counts only together with its key.
+ */
+function tlsOf(ca: string | undefined, cert: string | undefined, key: string | undefined): Tls | undefined {
   const own =
     cert && key ? { cert: fileOf('RINGHOLD_TLS_CERT', cert), key: fileOf('RINGHOLD_TLS_KEY', key) } : undefined
-  return ca === undefined ? own : { ca: fileOf('RINGHOLD_TLS_CA', ca), ...own }
+  if (ca === undefined && own === undefined) return undefined
+  let contents: TlsContents = { ...(ca && { ca: fileOf('RINGHOLD_TLS_CA', ca) }), ...own }
+  // The application may change its working directory later.
+  const absolute = (path: string | undefined) => path && process.getBuiltinModule('node:path').resolve(path)
+  const paths = { ca: absolute(ca), ...(own && { cert: absolute(cert), key: absolute(key) }) }
+  return () => {
+    contents = renewedTls(paths, contents)
+    return contents
+  }
 }
 
 function fileOf(variable: string, path: string): Buffer {

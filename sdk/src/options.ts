@@ -13,7 +13,7 @@ import { checkTtlMs, defaultLimits, uncountedOption } from './protocol/index.ts'
 import { type AddressMap, baseUrlOf } from './transport/address.ts'
 import type { TransportName } from './transport/connection.ts'
 import { bearerTokenOf, type Token } from './transport/credentials.ts'
-import type { TlsOptions } from './transport/upgrade.ts'
+import { type Tls, type TlsSource, tlsSourceOf } from './transport/tls.ts'
 
 export interface RingholdOptions {
   /**
@@ -64,10 +64,11 @@ export interface RingholdOptions {
   readonly token?: Token | undefined
   /**
    * Options of `tls.connect` for nodes with https URLs: `ca` for a private certificate authority, and `cert` and `key`
-   * for mutual TLS. They take the PEM text, not a path. It has no effect on http URLs, and the client
-   * warns if a seed has one. Default: the CAs that Node.js trusts.
+   * for mutual TLS. They take the PEM text, not a path. A function that returns them is called for each new
+   * connection, and must finish within `connectTimeoutMs`. The option has no effect on http URLs, and the client warns
+   * if a seed has one. Default: the CAs that Node.js trusts.
    */
-  readonly tls?: TlsOptions | undefined
+  readonly tls?: Tls | undefined
   /**
    * How commands are sent. 'stream' uses an upgraded connection to each node; if a proxy declines the upgrade, it uses
    * HTTP requests until a later upgrade succeeds. 'post' always uses HTTP requests. Default: 'stream'.
@@ -142,7 +143,7 @@ export interface Settings {
   readonly hasDefaultConnectTimeout: boolean
   readonly checkIntervalMs: number
   readonly token: Token | undefined
-  readonly tls: TlsOptions | undefined
+  readonly tls: TlsSource | undefined
   readonly transport: TransportName
   readonly streams: number
   readonly connectionsMax: number
@@ -225,7 +226,8 @@ export function settingsOf(options: RingholdOptions): Settings {
   if (transport !== 'stream' && transport !== 'post') throw badOption("`transport` must be 'stream' or 'post'")
   if (clientName !== undefined && (typeof clientName !== 'string' || !/^[!-~]{1,255}$/.test(clientName)))
     throw badOption("`clientName` must have 1 to 255 ASCII characters and no spaces, such as 'checkout'")
-  const tls = tlsOf(options.tls)
+  const connectTimeoutMs = numberOf(options, 'connectTimeoutMs')
+  const tls = tlsSourceOf(options.tls, connectTimeoutMs)
   return {
     token: tokenOf(options.token),
     tls,
@@ -237,7 +239,7 @@ export function settingsOf(options: RingholdOptions): Settings {
     timeoutMs: numberOf(options, 'timeoutMs'),
     hasDefaultTimeout: options.timeoutMs === undefined,
     hedgeAfterMs: numberOf(options, 'hedgeAfterMs'),
-    connectTimeoutMs: numberOf(options, 'connectTimeoutMs'),
+    connectTimeoutMs,
     hasDefaultConnectTimeout: options.connectTimeoutMs === undefined,
     checkIntervalMs: numberOf(options, 'checkIntervalMs'),
     transport,
@@ -297,28 +299,6 @@ function tokenOf(token: Token | undefined): Token | undefined {
   throw badOption(
     `\`token\` must be an access token created by \`ringhold token\`, such as 'rh_…', or a function that returns one, but it ${typeof token === 'string' ? flaw : 'is not a string'}`,
   )
-}
-
-function tlsOf(tls: TlsOptions | undefined): TlsOptions | undefined {
-  if (tls === undefined) return undefined
-  if (typeof tls !== 'object' || tls === null)
-    throw badOption("`tls` must be an object, such as { ca: readFileSync('ca.pem') }")
-  for (const name of ['ca', 'cert', 'key'] as const) checkPem(name, [tls[name]].flat())
-  // Remove the properties that are undefined, because they would override the defaults of `tls.connect`.
-  return Object.fromEntries(Object.entries(tls).filter(([, value]) => value !== undefined))
-}
-
-/** Throws if a TLS option has strings but no PEM. Node.js would ignore such a CA, and then distrust every node. */
-function checkPem(name: string, items: readonly unknown[]): void {
-  const isNotPem = (item: unknown) => typeof item === 'string' && !item.includes('-----BEGIN ')
-  const [text] = items
-  if (typeof text !== 'string' || text === '' || !items.every(isNotPem)) return
-  // Quote the text in the error message only if it looks like a path. Any other text may be a private key in another
-  // encoding.
-  const path = /^[^\n]{1,255}\.[a-z]{2,4}\s*$|^[./~][^\n+=]{1,100}\s*$/i.test(text) ? text.trim() : undefined
-  const found = path === undefined ? 'a path or other text' : `the path ${JSON.stringify(path)}`
-  const example = `readFileSync(${JSON.stringify(path ?? `${name}.pem`)})`
-  throw badOption(`\`tls.${name}\` must be the contents of a PEM file, not ${found}; use ${example}`)
 }
 
 function numberOf(options: RingholdOptions, name: NumberName): number {

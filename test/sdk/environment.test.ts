@@ -23,7 +23,9 @@ test('the variables of the CLI become options, unless those are given', async (t
   }
   const { seeds, token, tls, addressMap, failOpen } = settingsOf(optionsFrom(env, { failOpen: true, token: undefined }))
   t.strictSame([seeds, token, failOpen], [['https://a:1', 'http://b:2/cache'], secret, true])
-  t.strictSame([tls?.ca, tls?.cert, tls?.key].map(String), ['the ca', 'the cert', 'the key'])
+  t.type(tls, 'function')
+  const files = await (optionsFrom(env, {}).tls as () => object)()
+  t.strictSame(Object.entries(files).map(String), ['ca,the ca', 'cert,the cert', 'key,the key'])
   t.equal(typeof addressMap === 'function' && addressMap({ name: 'n1', url: '' }), 'https://proxy/n1')
 
   const given = { nodes: 'c:3', token: 'other', addressMap: {}, tls: {} }

@@ -39,7 +39,7 @@ const redirectStatuses = [301, 302, 303, 307, 308]
 let tlsNow: () => TlsOptions | undefined = () => undefined
 let client: Promise<HttpClient> | undefined
 
-/** Sets the source of the client's TLS options. The function is called lazily, on the first request to a node. */
+/** Sets the source of the client's TLS options. It is called on the first request, and for each new TLS connection. */
 export function useTls(options: () => TlsOptions | undefined): void {
   tlsNow = options
   client = undefined
@@ -68,7 +68,10 @@ async function loadClient(tls: TlsOptions | undefined): Promise<HttpClient> {
   const send = await partOf<Send>(import('undici/lib/api/api-request.js'), ({ Agent }) => Agent.prototype.request)
   // @ts-expect-error: the same.
   const connectorOf = await partOf(import('undici/lib/core/connect.js'), (undici) => undici.buildConnector)
-  const connector = connectorOf({ ...tls, timeout: 0 }) as Connector
+  const connector: Connector = (target, callback) => {
+    const current = target.protocol === 'https:' ? (tlsNow() ?? tls) : undefined
+    return (connectorOf({ ...current, timeout: 0 }) as Connector)(target, callback)
+  }
   const waiting = new WaitingRequests()
   const direct = new DirectAgent({ connect: (target, callback) => waiting.connect(connector, target, callback) })
   return async (address, request) => {

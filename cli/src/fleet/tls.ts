@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { clientTlsOf, credentialAsPathIn, decodeText, type PemFile } from '@ringhold/cache-node/settings'
-import type { TlsOptions } from '@ringhold/sdk'
+import { renewedTls, type TlsContents } from '@ringhold/sdk/lane'
 import { RingholdError } from '@ringhold/sdk/protocol'
 
 /** Paths of the TLS files. They are absolute, because commands may run in any directory. */
@@ -30,15 +30,35 @@ export function checkPaths(env: NodeJS.ProcessEnv): void {
   if (detail !== undefined) throw new RingholdError('RINGHOLD_BAD_OPTION', { detail })
 }
 
+/** Reads a command's TLS files, and follows their renewals. */
+export class TlsReader {
+  #last: { readonly paths: string; readonly contents: TlsContents } | undefined
+
+  /** Works like `readTls` the first time. For the same files, it then returns their last usable contents. */
+  read(files: TlsFiles | undefined, env: NodeJS.ProcessEnv, warn: (text: string) => void): TlsContents | undefined {
+    const paths = JSON.stringify(files ?? {})
+    const contents =
+      this.#last?.paths === paths
+        ? renewedTls({ ca: files?.ca, ...(files ? files.own : ownFilesOf(env)) }, this.#last.contents, asUtf8)
+        : readTls(files, env, warn)
+    if (contents !== undefined) this.#last = { paths, contents }
+    return contents
+  }
+}
+
+function asUtf8(bytes: Buffer): Buffer {
+  return Buffer.from(decodeText(bytes))
+}
+
 /**
  * Reads the TLS files into options for the SDK. Throws RINGHOLD_BAD_OPTION, naming the file, if one cannot be read.
  * Without `files`, it uses the environment's client certificate if it can, with the CAs that Node.js trusts.
  */
-export function readTls(
+function readTls(
   files: TlsFiles | undefined,
   env: NodeJS.ProcessEnv,
   warn: (text: string) => void,
-): TlsOptions | undefined {
+): TlsContents | undefined {
   if (!env.RINGHOLD_TLS_CERT !== !env.RINGHOLD_TLS_KEY)
     warn('only one of RINGHOLD_TLS_CERT and RINGHOLD_TLS_KEY is set, so it is ignored; set both')
   if (files === undefined) return readCertificateAlone(env, warn)
@@ -48,7 +68,7 @@ export function readTls(
 }
 
 /** Never throws for a bad file, because the variables may be meant for a node that shares the environment. */
-function readCertificateAlone(env: NodeJS.ProcessEnv, warn: (text: string) => void): TlsOptions | undefined {
+function readCertificateAlone(env: NodeJS.ProcessEnv, warn: (text: string) => void): TlsContents | undefined {
   try {
     const own = readOwn(ownFilesOf(env))
     const { options, problems } = clientTlsOf(undefined, own)

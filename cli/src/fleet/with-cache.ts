@@ -37,6 +37,7 @@ export async function withClient<T>(
   // Import the SDK client lazily: loading it takes longer than running the commands that do not need it.
   const { Ringhold } = await import('@ringhold/sdk')
   const { timeoutMs, token, addressMap } = context.requestOptions
+  const { tls } = context
   const client = await Ringhold.connect({
     ...options,
     ...(isUncounted && { [uncountedOption]: true }),
@@ -44,7 +45,7 @@ export async function withClient<T>(
     timeoutMs,
     connectTimeoutMs: timeoutMs,
     token,
-    tls: context.tls,
+    tls: tls && (() => context.tls ?? tls),
     // Use the highest possible limit in the client, and leave it to the nodes to enforce their own limit on value size.
     valueBytesMax: highestLimits.valueBytesMax,
     addressMap: addressMap && (({ name }) => addressMap(name)),

@@ -1,5 +1,8 @@
 /** Recognizes the mistakes in a client's settings that are behind a failed connection. */
 
+/** The code of the error with which a connection fails if the `tls` function gives it no options. */
+export const tlsFunctionCode = 'ERR_TLS_FUNCTION'
+
 /** The advice for a failed TLS handshake, by the error code of Node.js. */
 const tlsAdvice: readonly (readonly [code: RegExp, advice: string])[] = [
   [
@@ -16,6 +19,7 @@ const tlsAdvice: readonly (readonly [code: RegExp, advice: string])[] = [
     /_ALERT_(CERTIFICATE_REQUIRED|UNKNOWN_CA|BAD_CERTIFICATE)$/,
     'Either the address is a peer port, or the node requires a client certificate from its CA in `tls.cert` and `tls.key`.',
   ],
+  [new RegExp(`^${tlsFunctionCode}$`), 'Make the `tls` function return options such as { ca, cert, key }.'],
 ]
 
 /** Returns advice if a TLS handshake has caused the error, and otherwise undefined. */

@@ -27,7 +27,7 @@ import { type Runtime, soon } from '../time/timers.ts'
 import { commandNameOf, traceparentOf } from '../tracing/channels.ts'
 import type { Authenticator } from './credentials.ts'
 import type { InvalidationListener } from './invalidation-stream.ts'
-import type { TlsOptions } from './upgrade.ts'
+import type { TlsSource } from './tls.ts'
 
 /** A command together with the state that a transport keeps for it. */
 export interface Attempt {
@@ -100,7 +100,7 @@ export interface TransportOptions {
   /** Supplies the access token. Default: no token is sent. */
   readonly credentials?: Authenticator | undefined
   /** TLS settings for https URLs. */
-  readonly tls?: TlsOptions | undefined
+  readonly tls?: TlsSource | undefined
   /** The client id that is sent in the hello frame. */
   readonly client?: number | undefined
   /** The name that the client announces in its hello frame. */

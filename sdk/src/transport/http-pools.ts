@@ -9,6 +9,7 @@ import type { buildConnector, Pool } from 'undici'
 import type { HttpReply } from '../protocol/index.ts'
 import { soon, systemRuntime, type Timer, Waiters } from '../time/timers.ts'
 import { builtinClientOf } from '../tuning/reused-buffer-socket.ts'
+import type { TlsSource } from './tls.ts'
 import { ConnectTimeout, ownContext, type TlsOptions } from './upgrade.ts'
 
 export interface Abortable {
@@ -52,7 +53,7 @@ export interface PoolOptions {
   readonly connectTimeoutMs: number
   /** Resolves host names. Default: `dns.lookup`. */
   readonly lookup?: LookupFunction | undefined
-  readonly tls?: TlsOptions | undefined
+  readonly tls?: TlsSource | undefined
 }
 
 interface Undici {
@@ -106,7 +107,10 @@ export class UndiciPool implements HttpPool {
   /** The sockets that are still connecting, which undici does not close with its pool. */
   readonly #opening = new Set<Socket>()
   #pool: Promise<Pool | undefined> | undefined
+  /** The connector for the latest TLS options. It resumes TLS sessions, which must not outlive those options. */
+  #connector: { readonly tls: TlsOptions | undefined; readonly connect: Connector } | undefined
   #isClosed = false
+  #isDestroyed = false
 
   constructor(options: PoolOptions, connections: number) {
     this.#options = options
@@ -131,6 +135,7 @@ export class UndiciPool implements HttpPool {
   }
 
   async destroy(): Promise<void> {
+    this.#isDestroyed = true
     void this.#fallback.destroy()
     const pool = await this.#stop()
     if (pool === undefined) return
@@ -156,18 +161,31 @@ export class UndiciPool implements HttpPool {
   async #open(): Promise<Pool | undefined> {
     const undici = await loadUndici()
     if (undici === undefined || this.#isClosed) return undefined
-    const { url, connectTimeoutMs, tls, lookup } = this.#options
-    const connector = undici.buildConnector({ timeout: connectTimeoutMs, ...(lookup && { lookup }), ...tls })
+    const { url, tls } = this.#options
     const connect: buildConnector.connector = (target, callback) => {
-      const socket = connector(target, (...result) => {
-        this.#opening.delete(socket)
-        callback(...result)
-      })
-      this.#opening.add(socket)
+      const connectWith = (current: TlsOptions | undefined) => this.#connect(undici, current, target, callback)
+      if (typeof tls !== 'function') connectWith(tls)
+      else if (!url.startsWith('https:')) connectWith(undefined)
+      else
+        tls()
+          .then(connectWith)
+          .catch((error: Error) => callback(error, null))
     }
     // Disable undici's coarse response timeouts, because each call has its own exact deadline.
     const timeouts = { headersTimeout: 0, bodyTimeout: 0 }
     return new undici.Pool(new URL(url).origin, { ...timeouts, connect, connections: this.#connections })
+  }
+
+  #connect(undici: Undici, tls: TlsOptions | undefined, ...[target, callback]: Parameters<Connector>): void {
+    if (this.#isDestroyed) throw closed
+    const { connectTimeoutMs: timeout, lookup } = this.#options
+    if (this.#connector === undefined || this.#connector.tls !== tls)
+      this.#connector = { tls, connect: undici.buildConnector({ timeout, ...(lookup && { lookup }), ...tls }) }
+    const socket = this.#connector.connect(target, (...result) => {
+      this.#opening.delete(socket)
+      callback(...result)
+    })
+    this.#opening.add(socket)
   }
 }
 
@@ -188,6 +206,8 @@ export class BuiltinPool implements HttpPool {
   readonly #requests = new Set<ClientRequest>()
   readonly #ended = new Waiters(systemRuntime)
   #agent: Agent | undefined
+  /** The latest result of the `tls` function. */
+  #tls: TlsOptions | undefined
   #isClosed = false
 
   constructor(options: PoolOptions, use: PoolUse) {
@@ -202,11 +222,18 @@ export class BuiltinPool implements HttpPool {
     const client = builtinClientOf(url)
     const isTls = url.startsWith('https:')
     let current: ClientRequest | undefined
-    const controller = { abort: (reason: Error) => void current?.destroy(reason) }
+    let abortReason: Error | undefined
+    const controller = {
+      abort: (reason: Error) => {
+        abortReason = reason
+        current?.destroy(reason)
+      },
+    }
     const fail = (cause: Error) => handler.onResponseError(controller, cause)
-    const send = (): void => {
+    const send = (tls: TlsOptions | undefined): void => {
       if (this.#isClosed) throw closed
-      this.#agent ??= new client.Agent({ keepAlive: true, keepAliveMsecs, maxSockets: this.#use.connections })
+      if (abortReason !== undefined) throw abortReason
+      this.#agent ??= this.#newAgent()
       const request = client.request(url, { ...target, agent: this.#agent, ...(isTls && tls) })
       current = request
       this.#requests.add(request)
@@ -244,13 +271,37 @@ export class BuiltinPool implements HttpPool {
       })
       request.end(body ?? undefined)
     }
-    try {
-      if (path === '/v1/topology') ownContext.runInAsyncScope(send)
-      else send()
-    } catch (error) {
-      soon(() => fail(error as Error))
+    const begin = (tls: TlsOptions | undefined): void => {
+      try {
+        if (path === '/v1/topology') ownContext.runInAsyncScope(send, undefined, tls)
+        else send(tls)
+      } catch (error) {
+        soon(() => fail(error as Error))
+      }
     }
+    if (typeof tls !== 'function') begin(tls)
+    else if (!isTls || this.#isClosed || this.#hasIdleSocket) begin(this.#tls)
+    else
+      tls().then((current) => {
+        this.#tls = current
+        begin(current)
+      }, fail)
     return controller
+  }
+
+  get #hasIdleSocket(): boolean {
+    return Object.values(this.#agent?.freeSockets ?? {}).some((sockets) => sockets?.some(({ destroyed }) => !destroyed))
+  }
+
+  #newAgent(): Agent {
+    const { url, tls } = this.#options
+    const { Agent } = builtinClientOf(url)
+    const options = { keepAlive: true, keepAliveMsecs, maxSockets: this.#use.connections }
+    if (typeof tls !== 'function') return new Agent(options)
+    // An agent keeps separate sockets for each set of TLS options, unless they have one name. A resumed TLS session
+    // would keep the old certificate.
+    const withoutSessions = { ...options, maxCachedSessions: 0 }
+    return Object.assign(new Agent(withoutSessions), { getName: () => url })
   }
 
   async close(): Promise<void> {

@@ -14,6 +14,7 @@ import {
   ReusedBufferSocket,
 } from '../tuning/reused-buffer-socket.ts'
 import type { Authenticator, TokenHeaders } from './credentials.ts'
+import type { TlsSource } from './tls.ts'
 
 /** An upgraded connection. `head` contains any bytes that arrived right after the upgrade response. */
 export interface Opened {
@@ -100,11 +101,17 @@ export function isPassing({ error, status }: Extract<Upgraded, { type: 'declined
 export async function upgradeWith(
   credentials: Authenticator | undefined,
   url: string,
-  options: UpgradeOptions,
+  { tls, ...options }: Omit<UpgradeOptions, 'tls'> & { readonly tls?: TlsSource | undefined },
   open: Upgrade = upgrade,
 ): Promise<Upgraded> {
-  const start = (headers: TokenHeaders) =>
-    ownContext.runInAsyncScope(open, undefined, url, { ...options, headers, stallMs })
+  const startWith = (headers: TokenHeaders, tls: TlsOptions | undefined) =>
+    ownContext.runInAsyncScope(open, undefined, url, { ...options, tls, headers, stallMs })
+  const start = (headers: TokenHeaders) => {
+    if (typeof tls !== 'function') return startWith(headers, tls)
+    return url.startsWith('https:')
+      ? tls().then((current) => startWith(headers, current))
+      : startWith(headers, undefined)
+  }
   const upgraded = await authenticatedUpgrade(credentials, start)
   if (upgraded.type === 'upgraded') {
     // The socket's events lead to the application's callbacks, which keep the caller's context.
