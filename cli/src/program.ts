@@ -200,7 +200,7 @@ Environment:
   RINGHOLD_NODES        node addresses, separated by commas or spaces
   RINGHOLD_ADDRESS_MAP  URL template to use instead of the URLs that nodes advertise
   RINGHOLD_TOKEN        access token; safer than --token, which other users can see in the process list
-  RINGHOLD_TLS_CA       PEM file of the certificate authority (CA) that signed the nodes' certificates
+  RINGHOLD_TLS_CA       PEM file of the root certificate authority (CA) of the nodes' certificates
   RINGHOLD_TLS_CERT     PEM file of the client certificate, for mutual TLS
   RINGHOLD_TLS_KEY      PEM file of the client certificate's private key
   RINGHOLD_STATE_DIR    state directory of the local fleet (default: ringhold-<uid> in the temporary directory,

@@ -10,6 +10,7 @@
 import { addAbortListener } from 'node:events'
 import type { Socket } from 'node:net'
 import type { TlsOptions } from '@ringhold/sdk'
+import { withCaProblem } from '@ringhold/sdk/lane'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { buildConnector, Dispatcher } from 'undici'
 
@@ -70,7 +71,9 @@ async function loadClient(tls: TlsOptions | undefined): Promise<HttpClient> {
   const connectorOf = await partOf(import('undici/lib/core/connect.js'), (undici) => undici.buildConnector)
   const connector: Connector = (target, callback) => {
     const current = target.protocol === 'https:' ? (tlsNow() ?? tls) : undefined
-    return (connectorOf({ ...current, timeout: 0 }) as Connector)(target, callback)
+    return (connectorOf({ ...current, timeout: 0 }) as Connector)(target, (...result) =>
+      result[0] ? callback(withCaProblem(result[0], current), null) : callback(...result),
+    )
   }
   const waiting = new WaitingRequests()
   const direct = new DirectAgent({ connect: (target, callback) => waiting.connect(connector, target, callback) })

@@ -7,10 +7,10 @@ export const tlsFunctionCode = 'ERR_TLS_FUNCTION'
 const tlsAdvice: readonly (readonly [code: RegExp, advice: string])[] = [
   [
     /SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER_CERT|VERIFY_LEAF_SIGNATURE)|^CERT_SIGNATURE_FAILURE$/,
-    "Set `tls.ca` to the certificate authority (CA) that signed the nodes' certificates.",
+    "Set `tls.ca` to the root certificate authority (CA) of the nodes' certificates; an intermediate CA is not enough.",
   ],
   [/CERT_ALTNAME_INVALID$/, "Use a host name that the node's certificate lists, or add this one to the certificate."],
-  [/^CERT_(HAS_EXPIRED|NOT_YET_VALID)$/, "Renew the node's certificate, or correct this machine's clock."],
+  [/^CERT_(HAS_EXPIRED|NOT_YET_VALID)$/, "Renew the node's certificate or its CA, or correct this machine's clock."],
   [
     /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/,
     'This port does not use TLS; write its address with http://.',
@@ -22,14 +22,24 @@ const tlsAdvice: readonly (readonly [code: RegExp, advice: string])[] = [
   [new RegExp(`^${tlsFunctionCode}$`), 'Make the `tls` function return options such as { ca, cert, key }.'],
 ]
 
+/** The error of a handshake. `caProblem` says why the client's CA file can verify no node, if that is so. */
+interface HandshakeError {
+  readonly caProblem?: string
+}
+
+const caAdviceStart = 'The CA file in `tls.ca` '
+
 /** Returns advice if a TLS handshake has caused the error, and otherwise undefined. */
 export function tlsAdviceOf(error: unknown): string | undefined {
+  const { cause, caProblem } = (error ?? {}) as HandshakeError & { cause?: HandshakeError }
+  const problem = cause?.caProblem ?? caProblem
+  if (problem !== undefined) return `${caAdviceStart}${problem}.`
   const code = socketCodeOf(error)
   return tlsAdvice.find(([pattern]) => pattern.test(code))?.[1]
 }
 
 export function isTlsAdvice(advice: string): boolean {
-  return tlsAdvice.some(([, text]) => text === advice)
+  return advice.startsWith(caAdviceStart) || tlsAdvice.some(([, text]) => text === advice)
 }
 
 /** Returns advice on a failed request for the topology at `url`, or undefined if the node is probably just down. */

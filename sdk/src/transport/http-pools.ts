@@ -9,7 +9,7 @@ import type { buildConnector, Pool } from 'undici'
 import type { HttpReply } from '../protocol/index.ts'
 import { soon, systemRuntime, type Timer, Waiters } from '../time/timers.ts'
 import { builtinClientOf } from '../tuning/reused-buffer-socket.ts'
-import type { TlsSource } from './tls.ts'
+import { type TlsSource, withCaProblem } from './tls.ts'
 import { ConnectTimeout, ownContext, type TlsOptions } from './upgrade.ts'
 
 export interface Abortable {
@@ -183,7 +183,8 @@ export class UndiciPool implements HttpPool {
       this.#connector = { tls, connect: undici.buildConnector({ timeout, ...(lookup && { lookup }), ...tls }) }
     const socket = this.#connector.connect(target, (...result) => {
       this.#opening.delete(socket)
-      callback(...result)
+      if (result[0]) callback(withCaProblem(result[0], tls), null)
+      else callback(...result)
     })
     this.#opening.add(socket)
   }
@@ -262,7 +263,7 @@ export class BuiltinPool implements HttpPool {
         // A node or a proxy may close an idle connection just as the request is sent.
         if (mayBeStale && request.reusedSocket && (error.code === 'ECONNRESET' || error.code === 'EPIPE'))
           handler.onStaleConnection()
-        else fail(withTlsCode(error))
+        else fail(withCaProblem(withTlsCode(error), tls))
       })
       request.on('close', () => {
         systemRuntime.clearTimeout(connectTimer)

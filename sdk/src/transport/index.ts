@@ -12,5 +12,6 @@ export {
   /** @deprecated The options of the deprecated `StreamLane`. */
   type StreamTransportOptions as StreamLaneOptions,
 } from './stream-transport.ts'
+export { withCaProblem } from './tls.ts'
 export { renewedTls, type TlsContents } from './tls-files.ts'
 export { type TlsOptions, type Upgraded, type UpgradeOptions, upgrade } from './upgrade.ts'

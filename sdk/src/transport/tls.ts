@@ -3,6 +3,7 @@ import { badOption } from '../protocol/bad-option.ts'
 import { tlsFunctionCode } from '../protocol/connection-advice.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { afterAwakeMs, systemRuntime } from '../time/timers.ts'
+import { caProblemOf } from './ca-file.ts'
 import type { TlsOptions } from './upgrade.ts'
 
 /** TLS options, or a function that returns the current ones. */
@@ -26,6 +27,16 @@ export function tlsSourceOf(tls: Tls | undefined, timeoutMs: number): TlsSource 
     last = options
     return options
   }
+}
+
+/** The codes with which Node.js refuses a certificate that its CAs cannot verify. */
+const unverifiedCode = /SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|^CERT_(HAS_EXPIRED|NOT_YET_VALID)$/
+
+/** Returns the error of a connection. If the CA file explains it, the error gets a note for `tlsAdviceOf`. */
+export function withCaProblem<E extends Error>(error: E, tls: TlsOptions | undefined): E {
+  if (tls?.ca === undefined || !unverifiedCode.test(String((error as NodeJS.ErrnoException).code))) return error
+  const caProblem = caProblemOf(tls.ca, Date.now())
+  return caProblem === undefined ? error : Object.assign(error, { caProblem })
 }
 
 /** Calls the application's function. Its failure is a plain error, so that it counts as a failure to connect. */

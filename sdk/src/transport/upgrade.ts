@@ -14,7 +14,7 @@ import {
   ReusedBufferSocket,
 } from '../tuning/reused-buffer-socket.ts'
 import type { Authenticator, TokenHeaders } from './credentials.ts'
-import type { TlsSource } from './tls.ts'
+import { type TlsSource, withCaProblem } from './tls.ts'
 
 /** An upgraded connection. `head` contains any bytes that arrived right after the upgrade response. */
 export interface Opened {
@@ -104,8 +104,11 @@ export async function upgradeWith(
   { tls, ...options }: Omit<UpgradeOptions, 'tls'> & { readonly tls?: TlsSource | undefined },
   open: Upgrade = upgrade,
 ): Promise<Upgraded> {
-  const startWith = (headers: TokenHeaders, tls: TlsOptions | undefined) =>
-    ownContext.runInAsyncScope(open, undefined, url, { ...options, tls, headers, stallMs })
+  let used: TlsOptions | undefined
+  const startWith = (headers: TokenHeaders, tls: TlsOptions | undefined) => {
+    used = tls
+    return ownContext.runInAsyncScope(open, undefined, url, { ...options, tls, headers, stallMs })
+  }
   const start = (headers: TokenHeaders) => {
     if (typeof tls !== 'function') return startWith(headers, tls)
     return url.startsWith('https:')
@@ -119,7 +122,8 @@ export async function upgradeWith(
     socket.emit = AsyncResource.bind(socket.emit)
     return { ...upgraded, listen: (receive) => listen(AsyncResource.bind(receive)) }
   }
-  const error = upgraded.type === 'declined' ? upgraded.problem : undefined
+  if (upgraded.type === 'failed') return { type: 'failed', error: withCaProblem(upgraded.error, used) }
+  const error = upgraded.problem
   const isUnusable = error?.code === 'RINGHOLD_NOT_READY' || error?.code === 'RINGHOLD_OTHER_FLEET'
   return isUnusable ? { type: 'failed', error } : upgraded
 }
