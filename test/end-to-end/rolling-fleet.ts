@@ -1,5 +1,7 @@
 /** A fleet of three real nodes for rolling restarts with different settings or a different version. */
 
+import type { TlsOptions } from '@ringhold/sdk'
+import { Agent, fetch } from 'undici'
 import { freePorts } from '#support/free-ports.js'
 import { type NodeProcess, type NodeProcessOptions, startProcess } from '#support/node-process.js'
 import { until } from '#support/until.js'
@@ -13,16 +15,21 @@ export class RollingFleet {
   readonly nodes: NodeProcess[]
   readonly #t: Test
   readonly #ports: readonly number[]
+  readonly #tls: (() => TlsOptions) | undefined
 
-  /** Starts all nodes without waiting for them. Call `whole()` to wait until the fleet is healthy. */
-  static async start(t: Test, options: NodeProcessOptions = {}): Promise<RollingFleet> {
-    return new RollingFleet(t, await freePorts(2 * size), options)
+  /**
+   * Starts all nodes without waiting for them. Call `whole()` to wait until the fleet is healthy. For nodes that use
+   * TLS, `tls` returns the options of a client.
+   */
+  static async start(t: Test, options: NodeProcessOptions = {}, tls?: () => TlsOptions): Promise<RollingFleet> {
+    return new RollingFleet(t, await freePorts(2 * size), options, tls)
   }
 
-  private constructor(t: Test, ports: readonly number[], options: NodeProcessOptions) {
-    const at = (port: number) => `http://127.0.0.1:${port}`
+  private constructor(t: Test, ports: readonly number[], options: NodeProcessOptions, tls?: () => TlsOptions) {
+    const at = (port: number) => `${tls ? 'https' : 'http'}://127.0.0.1:${port}`
     this.#t = t
     this.#ports = ports
+    this.#tls = tls
     this.urls = ports.slice(0, size).map(at)
     this.peerUrls = ports.slice(size).map(at)
     this.nodes = this.urls.map((_, index) => this.#start(index, options))
@@ -40,8 +47,10 @@ export class RollingFleet {
 
   /** Resolves when every node sees all members alive and no ring token is under-replicated. */
   async whole(): Promise<void> {
-    const areAllReplicated = async () => (await Promise.all(this.urls.map(isFullyReplicated))).every(Boolean)
-    await until(areAllReplicated, 'the fleet is fully replicated', { everyMs: 200 })
+    const agent = new Agent({ connect: { ...this.#tls?.() } })
+    const areAllReplicated = async () =>
+      (await Promise.all(this.urls.map((url) => isFullyReplicated(url, agent)))).every(Boolean)
+    await until(areAllReplicated, 'the fleet is fully replicated', { everyMs: 200 }).finally(() => agent.destroy())
   }
 
   #start(index: number, { env, ...options }: NodeProcessOptions): NodeProcess {
@@ -58,9 +67,10 @@ export class RollingFleet {
   }
 }
 
-async function isFullyReplicated(url: string): Promise<boolean> {
-  if (!(await fetch(`${url}/readyz`)).ok) return false
-  const { members } = (await (await fetch(`${url}/v1/topology`)).json()) as { members: { status: string }[] }
-  const { copies } = (await (await fetch(`${url}/v1/stats`)).json()) as { copies: Record<string, number> }
+async function isFullyReplicated(url: string, dispatcher: Agent): Promise<boolean> {
+  const get = (path: string) => fetch(url + path, { dispatcher })
+  if (!(await get('/readyz')).ok) return false
+  const { members } = (await (await get('/v1/topology')).json()) as { members: { status: string }[] }
+  const { copies } = (await (await get('/v1/stats')).json()) as { copies: Record<string, number> }
   return members.filter(({ status }) => status === 'alive').length === size && copies.underReplicatedTokens === 0
 }
