@@ -128,9 +128,9 @@ class WaitingRequests {
 async function proxyFor(signal: AbortSignal): Promise<Dispatcher | undefined> {
   // @ts-expect-error: undici declares types only for its entry point.
   const global = (await partOf(import('undici/lib/global.js'), (undici) => undici)).getGlobalDispatcher()
-  // The class may come from the copy of undici in Node.js, so `instanceof` cannot tell.
+  // The class may come from the copy of undici in Node.js, so `instanceof` cannot tell. A bundler may number it.
   const { name } = global.constructor
-  if (name === 'Agent') return undefined
+  if (/^Agent\d*$/.test(name)) return undefined
   if (name !== 'EnvHttpProxyAgent') return global
   // The global instance has its own timeouts, and its sockets ignore the request's signal.
   const connect = { signal, timeout: 0 }
