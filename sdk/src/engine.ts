@@ -50,6 +50,7 @@ import { type Connection, type ConnectionOptions, openConnection } from './trans
 import { type Authenticator, Credentials, fleetHeadersOf } from './transport/credentials.ts'
 import { loadUndici } from './transport/http-pools.ts'
 import { NameLookups } from './transport/name-lookups.ts'
+import { type TlsSource, tlsSourceOf } from './transport/tls.ts'
 import { BusyWait } from './tuning/busy-wait.ts'
 
 /** The current state of a client, and its counters since it was created. */
@@ -126,6 +127,7 @@ export class Engine implements CallParts {
   readonly recovery: Recovery = new Recovery(this)
   readonly tagRequests: TagRequests = new TagRequests(this)
   readonly lookups: NameLookups | undefined
+  readonly tls: TlsSource | undefined
   readonly busyWait: BusyWait
   readonly near: NearCaches
   readonly refresher: TopologyRefresher
@@ -160,6 +162,7 @@ export class Engine implements CallParts {
     })
     this.deadlines = new Deadlines(runtime, settings.hedgeAfterMs)
     this.#credentials = new Credentials(settings.token, runtime)
+    this.tls = tlsSourceOf(settings.tls, runtime, settings.connectTimeoutMs)
     this.limits = { ...defaultLimits, valueBytesMax: settings.valueBytesMax }
     const hashOf = (key: string) => hash32(key, this.fleet.routes?.ring.seed ?? 0)
     this.near = new NearCaches(runtime, hashOf, decodeShared)
@@ -469,12 +472,12 @@ export class Engine implements CallParts {
   }
 
   #open(url: string, options: EndpointOptions): Connection {
-    const { transport, streams, connectionsMax, connectTimeoutMs, tls, clientName } = this.settings
+    const { transport, streams, connectionsMax, connectTimeoutMs, clientName } = this.settings
     const onRing = (ring: string) => this.refresher.noteRing(ring, url)
     const limits = { streams, connectionsMax, connectTimeoutMs, limits: this.limits, client: this.clientId }
     const access = {
       credentials: this.credentialsFor(url, () => connection),
-      tls,
+      tls: this.tls,
       clientName,
       lookup: this.lookups?.lookup,
     }

@@ -13,7 +13,7 @@ import { checkTtlMs, defaultLimits, uncountedOption } from './protocol/index.ts'
 import { type AddressMap, baseUrlOf } from './transport/address.ts'
 import type { TransportName } from './transport/connection.ts'
 import { bearerTokenOf, type Token } from './transport/credentials.ts'
-import { type Tls, type TlsSource, tlsSourceOf } from './transport/tls.ts'
+import { type Tls, tlsOf } from './transport/tls.ts'
 
 export interface RingholdOptions {
   /**
@@ -143,7 +143,7 @@ export interface Settings {
   readonly hasDefaultConnectTimeout: boolean
   readonly checkIntervalMs: number
   readonly token: Token | undefined
-  readonly tls: TlsSource | undefined
+  readonly tls: Tls | undefined
   readonly transport: TransportName
   readonly streams: number
   readonly connectionsMax: number
@@ -226,8 +226,7 @@ export function settingsOf(options: RingholdOptions): Settings {
   if (transport !== 'stream' && transport !== 'post') throw badOption("`transport` must be 'stream' or 'post'")
   if (clientName !== undefined && (typeof clientName !== 'string' || !/^[!-~]{1,255}$/.test(clientName)))
     throw badOption("`clientName` must have 1 to 255 ASCII characters and no spaces, such as 'checkout'")
-  const connectTimeoutMs = numberOf(options, 'connectTimeoutMs')
-  const tls = tlsSourceOf(options.tls, connectTimeoutMs)
+  const tls = tlsOf(options.tls)
   return {
     token: tokenOf(options.token),
     tls,
@@ -239,7 +238,7 @@ export function settingsOf(options: RingholdOptions): Settings {
     timeoutMs: numberOf(options, 'timeoutMs'),
     hasDefaultTimeout: options.timeoutMs === undefined,
     hedgeAfterMs: numberOf(options, 'hedgeAfterMs'),
-    connectTimeoutMs,
+    connectTimeoutMs: numberOf(options, 'connectTimeoutMs'),
     hasDefaultConnectTimeout: options.connectTimeoutMs === undefined,
     checkIntervalMs: numberOf(options, 'checkIntervalMs'),
     transport,

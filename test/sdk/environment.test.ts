@@ -23,8 +23,7 @@ test('the variables of the CLI become options, unless those are given', async (t
   }
   const { seeds, token, tls, addressMap, failOpen } = settingsOf(optionsFrom(env, { failOpen: true, token: undefined }))
   t.strictSame([seeds, token, failOpen], [['https://a:1', 'http://b:2/cache'], secret, true])
-  t.type(tls, 'function')
-  const files = await (optionsFrom(env, {}).tls as () => object)()
+  const files = (tls as () => object)()
   t.strictSame(Object.entries(files).map(String), ['ca,the ca', 'cert,the cert', 'key,the key'])
   t.equal(typeof addressMap === 'function' && addressMap({ name: 'n1', url: '' }), 'https://proxy/n1')
 

@@ -46,8 +46,8 @@ export async function dial(engine: Engine, options: DialOptions): Promise<Ringho
  * its name on this connection, so its topology is checked first.
  */
 async function open(engine: Engine, url: string, signal: AbortSignal): Promise<Upgraded> {
-  const { fleet, refresher, settings } = engine
-  const { connectTimeoutMs, tls } = settings
+  const { fleet, refresher, settings, tls } = engine
+  const { connectTimeoutMs } = settings
   const credentials = engine.credentialsFor(url)
   const request = {
     protocol: channelProtocol,

@@ -2,7 +2,7 @@
 import { badOption } from '../protocol/bad-option.ts'
 import { tlsFunctionCode } from '../protocol/connection-advice.ts'
 import { RingholdError } from '../protocol/index.ts'
-import { afterAwakeMs, systemRuntime } from '../time/timers.ts'
+import { afterAwakeMs, type Runtime } from '../time/timers.ts'
 import { caProblemOf } from './ca-file.ts'
 import type { TlsOptions } from './upgrade.ts'
 
@@ -10,17 +10,21 @@ import type { TlsOptions } from './upgrade.ts'
 export type Tls = TlsOptions | (() => TlsOptions | Promise<TlsOptions>)
 
 /**
- * The validated option. Its function settles within the connect timeout, and resolves only with usable options. It
+ * The option as connections use it. Its function settles within the connect timeout, and resolves only with usable options. It
  * returns the same object for as long as the options are the same.
  */
 export type TlsSource = TlsOptions | (() => Promise<TlsOptions>)
 
 /** Validates the option, and throws RINGHOLD_BAD_OPTION if it is invalid. A function is not called yet. */
-export function tlsSourceOf(tls: Tls | undefined, timeoutMs: number): TlsSource | undefined {
-  if (typeof tls !== 'function') return tls === undefined ? undefined : checked(tls)
+export function tlsOf(tls: Tls | undefined): Tls | undefined {
+  return tls === undefined || typeof tls === 'function' ? tls : checked(tls)
+}
+
+export function tlsSourceOf(tls: Tls | undefined, runtime: Runtime, timeoutMs: number): TlsSource | undefined {
+  if (typeof tls !== 'function') return tls
   let last: TlsOptions | undefined
   return async () => {
-    const options = await resultOf(tls, timeoutMs)
+    const options = await resultOf(tls, runtime, timeoutMs)
     if (last !== undefined && isSame(options, last)) return last
     // This throws for a key that does not match, which an agent of Node.js may do where nothing can catch it.
     process.getBuiltinModule('node:tls').createSecureContext(options)
@@ -40,10 +44,14 @@ export function withCaProblem<E extends Error>(error: E, tls: TlsOptions | undef
 }
 
 /** Calls the application's function. Its failure is a plain error, so that it counts as a failure to connect. */
-async function resultOf(tls: () => TlsOptions | Promise<TlsOptions>, timeoutMs: number): Promise<TlsOptions> {
+async function resultOf(
+  tls: () => TlsOptions | Promise<TlsOptions>,
+  runtime: Runtime,
+  timeoutMs: number,
+): Promise<TlsOptions> {
   let stopTimer = () => {}
   const late = new Promise<never>((_, reject) => {
-    stopTimer = afterAwakeMs(systemRuntime, timeoutMs, () => reject(new Error(`no result within ${timeoutMs} ms`)))
+    stopTimer = afterAwakeMs(runtime, timeoutMs, () => reject(new Error(`no result within ${timeoutMs} ms`)))
   })
   try {
     return checked(await Promise.race([tls(), late]))
