@@ -2,17 +2,20 @@
  * Writes and reads the output of `next build`. A build never uses the fleet. Beside its prerendered pages, it leaves a
  * record, from which its servers can tell whether the fleet's entries are older than what those pages show:
  *
- *       started                  when the build began to read data, in Unix milliseconds
- *       cache/fetch-cache/KEY    a result of `fetch` or `unstable_cache`, in the file cache of Next.js
- *       components/HASH-TIME     an empty file for each 'use cache' result
+ *       server/pages/_ringhold/RUN/
+ *         started                when the build began to read data, in Unix milliseconds
+ *         data/HASH-TIME         an empty file for each result of `fetch` or `unstable_cache`
+ *         components/HASH-TIME   an empty file for each 'use cache' result
+ *       cache/ringhold/RUN/      the bodies of the data, in the file cache of Next.js
  *
- * The record is in server/pages, which every build empties and standalone output includes. The usual place for data,
- * .next/cache, is missing there, and would give a later build the data that the servers have since invalidated.
+ * Standalone output includes server/pages, so the record holds no data. The bodies can be private, or come from a test
+ * database, and stay under .next/cache, which Next.js leaves out. RUN keeps a build from reusing the bodies of an earlier
+ * one, which the servers may have invalidated since.
  */
 import { createHash } from 'node:crypto'
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { basename, join, resolve } from 'node:path'
+import { basename, dirname, join, resolve } from 'node:path'
 import { warn } from './next-tags.ts'
 
 /**
@@ -48,14 +51,17 @@ export class BuildRecorder<Page = unknown> {
   readonly #files: FileSystemCache<Page> | undefined
 
   constructor(serverDistDir: string, fs: unknown) {
-    this.#folder = recordFolderOf(serverDistDir)
-    mkdirSync(join(this.#folder, 'components'), { recursive: true })
+    const run = runOf(serverDistDir)
+    const bodies = join(bodiesFolderOf(serverDistDir), run)
+    this.#folder = join(recordsFolderOf(serverDistDir), run)
+    for (const folder of [this.#folder, bodies]) removeSiblingsOf(folder)
+    for (const kind of ['data', 'components']) mkdirSync(join(this.#folder, kind), { recursive: true })
     try {
       writeFileSync(join(this.#folder, 'started'), `${Date.now()}`, { flag: 'wx' })
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
     }
-    this.#files = openFiles(join(this.#folder, 'server'), {
+    this.#files = openFiles(join(bodies, 'server'), {
       fs,
       flushToDisk: true,
       maxMemoryCacheSize: buildMemoryBytes,
@@ -67,13 +73,14 @@ export class BuildRecorder<Page = unknown> {
     return this.#files?.get(key, context) ?? Promise.resolve(null)
   }
 
-  /** Stores data together with its time, because copying a build can reset the files' modification times. */
   async set(key: string, value: object, context: object): Promise<void> {
-    await this.#files?.set(key, { ...value, builtAt: Date.now() }, context)
+    this.note('data', key, Date.now())
+    await this.#files?.set(key, value, context)
   }
 
-  noteComponent(key: string, timestamp: number): void {
-    writeFileSync(join(this.#folder, 'components', `${hashOf(key)}-${Math.floor(timestamp)}`), '')
+  /** Records a result's time in a file's name, because copying a build can reset the files' modification times. */
+  note(kind: 'data' | 'components', key: string, timestamp: number): void {
+    writeFileSync(join(this.#folder, kind, `${hashOf(key)}-${Math.floor(timestamp)}`), '')
   }
 }
 
@@ -86,8 +93,9 @@ export class Build<Page extends BuiltEntry = BuiltEntry> {
   /** When the build began to read data. It is undefined if the build did not use this handler. */
   readonly startedAt: number | undefined
   readonly #serverDistDir: string
-  readonly #dataKeys: ReadonlySet<string>
-  readonly #componentTimes = new Map<string, number>()
+  readonly #bodiesFolder: string
+  readonly #dataTimes: ReadonlyMap<string, number>
+  readonly #componentTimes: ReadonlyMap<string, number>
   /** The file caches for pages and for data, by their folder. */
   readonly #files = new Map<string, FileSystemCache<Page> | undefined>()
 
@@ -102,12 +110,12 @@ export class Build<Page extends BuiltEntry = BuiltEntry> {
       pathsIn(join(distDir, 'static')),
     ]
     this.id = createHash('sha256').update(JSON.stringify(identity)).digest('hex').slice(0, 16)
-    const record = recordFolderOf(serverDistDir)
+    const record = recordOf(serverDistDir)
     const started = join(record, 'started')
     this.startedAt = existsSync(started) ? Number(readFileSync(started, 'utf8')) : undefined
-    this.#dataKeys = new Set(pathsIn(join(record, 'cache')).map((path) => basename(path)))
-    for (const [hash = '', time] of pathsIn(join(record, 'components')).map((name) => name.split('-')))
-      this.#componentTimes.set(hash, Number(time))
+    this.#bodiesFolder = join(bodiesFolderOf(serverDistDir), basename(record))
+    this.#dataTimes = timesIn(join(record, 'data'))
+    this.#componentTimes = timesIn(join(record, 'components'))
     Build.current = this
   }
 
@@ -117,8 +125,9 @@ export class Build<Page extends BuiltEntry = BuiltEntry> {
     return new Build(resolve(serverDistDir))
   }
 
-  hasData(key: string): boolean {
-    return this.#dataKeys.has(key)
+  /** Returns when the build has fetched the key's data, or undefined if it has not. The body may be absent. */
+  dataTimeOf(key: string): number | undefined {
+    return this.#dataTimes.size > 0 ? this.#dataTimes.get(hashOf(key)) : undefined
   }
 
   /** Returns whether the build has computed a 'use cache' result after the given time. */
@@ -132,19 +141,49 @@ export class Build<Page extends BuiltEntry = BuiltEntry> {
    */
   async read(key: string, context: object, { fs }: BuildContext): Promise<Page | undefined> {
     if (fs === undefined) return undefined
-    const isData = this.hasData(key)
-    const folder = isData ? join(recordFolderOf(this.#serverDistDir), 'server') : this.#serverDistDir
+    const builtAt = this.dataTimeOf(key)
+    const isData = builtAt !== undefined
+    const folder = isData ? join(this.#bodiesFolder, 'server') : this.#serverDistDir
     // Next.js reads data only with `flushToDisk`. It would then rewrite the file to add a tag, so it is given none.
     if (!this.#files.has(folder)) this.#files.set(folder, openFiles(folder, { fs, flushToDisk: isData }))
     const read = this.#files.get(folder)?.get(key, isData ? { kind: 'FETCH', tags: [] } : context)
     const entry = (await read?.catch(() => undefined)) ?? undefined
-    if (entry === undefined || !isData) return entry
-    const { builtAt, ...value } = entry.value as { builtAt: number }
-    return { ...entry, lastModified: builtAt, value }
+    return entry && isData ? { ...entry, lastModified: builtAt } : entry
   }
 }
 
-const recordFolderOf = (serverDistDir: string) => resolve(serverDistDir, 'pages', '_ringhold')
+const recordsFolderOf = (serverDistDir: string) => resolve(serverDistDir, 'pages', '_ringhold')
+
+const bodiesFolderOf = (serverDistDir: string) => resolve(serverDistDir, '..', 'cache', 'ringhold')
+
+/** Returns the folder of a finished build's record, which does not exist if the build did not use the handlers. */
+function recordOf(serverDistDir: string): string {
+  const records = recordsFolderOf(serverDistDir)
+  return join(records, namesIn(records).find((name) => name.startsWith('run-')) ?? 'none')
+}
+
+/**
+ * Returns a name for the running build on which all its workers agree. Next.js writes framework.json once in each run,
+ * before it starts them. BUILD_ID is written too late, and can be a constant.
+ */
+function runOf(serverDistDir: string): string {
+  const stats = statSync(join(serverDistDir, '..', 'diagnostics', 'framework.json'), { throwIfNoEntry: false })
+  return `run-${Math.floor(stats?.mtimeMs ?? 0)}`
+}
+
+/** Removes the files of earlier builds. Next.js keeps .next/cache, and with `cleanDistDir: false` everything. */
+function removeSiblingsOf(folder: string): void {
+  for (const name of namesIn(dirname(folder)))
+    if (name !== basename(folder)) rmSync(join(dirname(folder), name), { recursive: true, force: true, maxRetries: 3 })
+}
+
+/** Returns the latest recorded time for each hashed key. */
+function timesIn(folder: string): Map<string, number> {
+  const fields = pathsIn(folder).map((name) => name.split('-'))
+  return new Map(fields.map(([hash = '', time]) => [hash, Number(time)]))
+}
+
+const namesIn = (folder: string) => (existsSync(folder) ? readdirSync(folder) : [])
 
 const hashOf = (key: string) => createHash('sha256').update(key, 'utf16le').digest('hex').slice(0, 32)
 

@@ -96,7 +96,7 @@ export function buildingComponents(copies: LocalCopies): ComponentsHandler {
     },
     async set(key, pending) {
       const { value, ...entry } = await pending
-      BuildRecorder.current?.noteComponent(key, entry.timestamp)
+      BuildRecorder.current?.note('components', key, entry.timestamp)
       copies.set(key, { ...entry, bytes: await buffer(value) })
     },
     getExpiration: async () => 0,

@@ -122,10 +122,11 @@ export function servingPages(cache: Cache, copies: LocalCopies): PageHandlerClas
       const stored = await entries.read(storedKey, !expectsBuilt)
       if (stored === undefined) return this.#getBuilt(key, context, reads)
       const { version, prerendered, buildId } = stored
-      if (this.#build?.hasData(key)) {
-        // Data from a server of this build is newer than the build's own, whatever the clocks say.
-        const built = buildId === this.#build.id ? undefined : await this.#readBuilt(key, context)
-        if (built && built.lastModified > stored.lastModified) return this.#getBuilt(key, context, reads)
+      const builtAt = this.#dataTimeOf(key)
+      if (builtAt !== undefined) {
+        // Data from a server of this build is newer than the build's own, whatever the clocks say. Older data is a miss
+        // even for a server that lacks the build's body, because a page must not go back to it.
+        if (buildId !== this.#build?.id && builtAt > stored.lastModified) return this.#getBuilt(key, context, reads)
         outdated.add(this.#keyInBuildOf(key))
       } else if (prerendered === 'replaced' && isPageKey(key)) outdated.add(storedKey)
       const page = unshared(stored)
@@ -175,7 +176,11 @@ export function servingPages(cache: Cache, copies: LocalCopies): PageHandlerClas
     }
 
     #mayBeBuilt(key: string): boolean {
-      return this.#build !== undefined && (isPageKey(key) || this.#build.hasData(key))
+      return this.#build !== undefined && (isPageKey(key) || this.#dataTimeOf(key) !== undefined)
+    }
+
+    #dataTimeOf(key: string): number | undefined {
+      return isPageKey(key) ? undefined : this.#build?.dataTimeOf(key)
     }
 
     async #readBuilt(key: string, context: PageContext): Promise<CachedPage | undefined> {
@@ -213,7 +218,7 @@ export function servingPages(cache: Cache, copies: LocalCopies): PageHandlerClas
     }
 
     async #relationToPrerendered(key: string, value: Page, context: PageContext): Promise<StoredPage['prerendered']> {
-      if (!isPageKey(key)) return this.#build?.hasData(key) ? 'replaced' : undefined
+      if (!isPageKey(key)) return this.#dataTimeOf(key) === undefined ? undefined : 'replaced'
       if (value && prerenderedValues.has(value)) return 'copied'
       if (outdated.has(this.#storedKeyOf(key))) return 'replaced'
       const page = await this.#build?.read(key, { kind: value?.kind, ...context }, this.#context)

@@ -1,7 +1,7 @@
 import { deepStrictEqual } from 'node:assert'
 import { randomBytes } from 'node:crypto'
 import { EventEmitter, once } from 'node:events'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -400,6 +400,49 @@ test("a server uses its build's data where the fleet's is absent or older, and n
   t.strictSame([await newProcess().get('older'), await server.get('newer')], [null, null], 'after an eviction')
   t.capture(cache, 'lookup', async () => ({ found: false, reason: 'unreachable' }))
   t.equal(await server.get('absent'), null, 'while invalidations cannot be checked')
+})
+
+/** Returns the files below a folder that contain the text. */
+function filesWith(text: string, folder: string): string[] {
+  return readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((path) => {
+    const file = join(folder, path)
+    return path.includes(text) || (statSync(file).isFile() && readFileSync(file, 'utf8').includes(text))
+  })
+}
+
+test("the build's data stays under .next/cache, and a server without it takes older data for a miss", async (t) => {
+  const cache = client.cache('standalone-data')
+  const previous = new (cacheHandler(cache))(buildOf(t, { BUILD_ID: 'one' }))
+  const context = buildOf(t, { BUILD_ID: 'two' })
+  await atTime(Date.now() - 60_000, () => previous.set('secret-older', fetched('previous')))
+  const building = buildingHandlersOf(context).pages
+  for (const key of ['secret-absent', 'secret-older', 'secret-newer']) await building.set(key, fetched('secret'))
+  await atTime(Date.now() + 60_000, () => previous.set('secret-newer', fetched('previous')))
+  t.strictSame(filesWith('secret', context.serverDistDir), [])
+  rmSync(join(context.serverDistDir, '../cache'), { recursive: true })
+  const server = new (cacheHandler(cache))(context)
+  t.strictSame([await server.get('secret-absent'), await server.get('secret-older')], [null, null])
+  t.match(await server.get('secret-newer'), { value: fetched('previous') })
+  await atTime(Date.now() - 60_000, () => server.set('secret-older', fetched('production')))
+  t.match(await server.get('secret-older'), { value: fetched('production') }, 'even if its clock is behind')
+})
+
+test('a build removes the data and the records of earlier builds, also those of version 0.8.0', async (t) => {
+  const context = buildOf(t, {
+    BUILD_ID: 'constant',
+    'diagnostics/framework.json': '{}',
+    'server/pages/_ringhold/started': '1',
+    'server/pages/_ringhold/cache/fetch-cache/token': JSON.stringify(fetched('earlier')),
+  })
+  const distDir = join(context.serverDistDir, '..')
+  await buildingHandlersOf(context).pages.set('menu', fetched('earlier'))
+  t.equal(filesWith('earlier', distDir).length, 1)
+  utimesSync(join(distDir, 'diagnostics/framework.json'), 1_000, 1_000)
+  t.equal(await buildingHandlersOf(context).pages.get('menu'), null)
+  t.strictSame(filesWith('earlier', distDir), [])
+  const cache = client.cache('rebuilt')
+  await atTime(Date.now() - 60_000, () => new (cacheHandler(cache))().set('menu', fetched('fleet')))
+  t.match(await new (cacheHandler(cache))(context).get('menu'), { value: fetched('fleet') })
 })
 
 test("a server does not use a 'use cache' result that is older than its build's", async (t) => {
