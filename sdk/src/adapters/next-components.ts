@@ -2,6 +2,7 @@
 import { buffer } from 'node:stream/consumers'
 import type { Cache } from '../cache-type.ts'
 import { Build, BuildRecorder } from './next-build.ts'
+import { outsideRender } from './next-context.ts'
 import type { LocalCopies } from './next-copies.ts'
 import { FleetEntries } from './next-entries.ts'
 import { type Durations, type MarkerReads, storableKeyOf, TagInvalidations, warn } from './next-tags.ts'
@@ -110,18 +111,18 @@ function handlerOf({ get, set, getExpiration, updateTags }: Omit<ComponentsHandl
   return {
     async get(key, softTags) {
       await writing.get(key)
-      return await get(key, softTags)
+      return await outsideRender(() => get(key, softTags))
     },
     async set(key, pending) {
       // If rendering failed or the result is too large, only warn. Next.js regenerates the entry on the next request.
-      const written = set(key, pending).catch(warn)
+      const written = outsideRender(() => set(key, pending).catch(warn))
       writing.set(key, written)
       await written
       if (writing.get(key) === written) writing.delete(key)
     },
     async refreshTags() {},
-    getExpiration,
-    updateTags,
+    getExpiration: (tags) => outsideRender(() => getExpiration(tags)),
+    updateTags: (tags, durations) => outsideRender(() => updateTags(tags, durations)),
   }
 }
 

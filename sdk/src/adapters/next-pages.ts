@@ -1,6 +1,7 @@
 /** The handler for pages, route handlers, images, and the results of `fetch` and `unstable_cache`. */
 import type { Cache } from '../cache-type.ts'
 import { Build, type BuildContext, BuildRecorder } from './next-build.ts'
+import { outsideRender } from './next-context.ts'
 import type { LocalCopies } from './next-copies.ts'
 import { FleetEntries } from './next-entries.ts'
 import { type Durations, type MarkerReads, storableKeyOf, TagInvalidations } from './next-tags.ts'
@@ -64,11 +65,11 @@ export class BuildingPages implements PageHandler {
   }
 
   get(key: string, context: PageContext = {}): Promise<CachedPage | null> {
-    return this.#recorder?.get(key, context) ?? Promise.resolve(null)
+    return outsideRender(() => this.#recorder?.get(key, context)) ?? Promise.resolve(null)
   }
 
   async set(key: string, value: Page, context: PageContext = {}): Promise<void> {
-    if (value?.kind === 'FETCH') await this.#recorder?.set(key, value, context)
+    if (value?.kind === 'FETCH') await outsideRender(() => this.#recorder?.set(key, value, context))
   }
 
   async revalidateTag(): Promise<void> {}
@@ -103,11 +104,11 @@ export function servingPages(cache: Cache, copies: LocalCopies): PageHandlerClas
     }
 
     get(key: string, context: PageContext = {}): Promise<CachedPage | null> {
-      return oneCall(cache, () => this.#get(key, context))
+      return outsideRender(() => oneCall(cache, () => this.#get(key, context)))
     }
 
     set(key: string, value: Page, context: PageContext = {}): Promise<void> {
-      return oneCall(cache, () => this.#set(key, value, context))
+      return outsideRender(() => oneCall(cache, () => this.#set(key, value, context)))
     }
 
     async #get(key: string, context: PageContext): Promise<CachedPage | null> {
@@ -157,7 +158,7 @@ export function servingPages(cache: Cache, copies: LocalCopies): PageHandlerClas
     }
 
     revalidateTag(tags: string | string[], durations?: Durations): Promise<void> {
-      return invalidations.invalidate([tags].flat(), durations)
+      return outsideRender(() => invalidations.invalidate([tags].flat(), durations))
     }
 
     resetRequestCache(): void {}

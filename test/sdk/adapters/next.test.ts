@@ -1,5 +1,7 @@
 import { deepStrictEqual } from 'node:assert'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { randomBytes } from 'node:crypto'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { EventEmitter, once } from 'node:events'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
@@ -471,6 +473,43 @@ test('an invalidation during a build reaches the pages that are written after it
   const server = new (cacheHandler(cache))(context)
   t.ok(await server.get('/built/before'))
   t.equal(await server.get('/built/during'), null)
+})
+
+test("no handler reads the clock within a render, and the application's own store reaches the traces", async (t) => {
+  const [work, unit, own] = [new AsyncLocalStorage(), new AsyncLocalStorage(), new AsyncLocalStorage()]
+  for (const [name, storage] of Object.entries({ work, 'work-unit': unit })) {
+    const symbol = Symbol.for(`@next/${name}-async-storage@16.4.0`)
+    Reflect.set(globalThis, symbol, storage)
+    t.teardown(() => void Reflect.deleteProperty(globalThis, symbol))
+  }
+  const traced = new Set<unknown>()
+  const trace = () => traced.add(own.getStore())
+  subscribe('tracing:ringhold:command:start', trace)
+  t.teardown(() => void unsubscribe('tracing:ringhold:command:start', trace))
+  const building = buildingHandlersOf(buildOf(t, {}))
+  for (const [name, { pages, components }] of Object.entries({ serving: handlersOf(), building })) {
+    const pending = result('price', ['prices'])
+    const seen = new Set<unknown>()
+    const { now } = Date
+    Date.now = () => seen.add(work.getStore() ?? unit.getStore()) && now()
+    async function render() {
+      await Promise.all([pages.set('data', fetched('a')), components.set('price', pending)])
+      await Promise.all([
+        pages.revalidateTag('prices', { expire: 60 }),
+        components.updateTags(['prices'], { expire: 60 }),
+      ])
+      const found = await Promise.all([pages.get('data', { tags: ['prices'] }), components.get('price')])
+      await components.getExpiration(['prices'])
+      return [found.every(Boolean), unit.getStore()]
+    }
+    const rendered = await own
+      .run('request', () => work.run('work', () => unit.run('render', render)))
+      .finally(() => {
+        Date.now = now
+      })
+    t.strictSame([rendered, [...seen]], [[true, 'render'], [undefined]], name)
+  }
+  t.strictSame([...traced], ['request'])
 })
 
 test('only an entry that would not fit is compressed, up to compressibleBytesMax', async (t) => {
