@@ -27,9 +27,25 @@ export interface BuildContext {
   readonly dev?: boolean | undefined
 }
 
+/** How many seconds a page stays fresh (`revalidate`), and how many seconds it may be served at all (`expire`). */
+export interface Lifetime {
+  readonly revalidate: number | false
+  readonly expire?: number | undefined
+}
+
 interface BuiltEntry {
   readonly lastModified: number
   readonly value: object | null
+  readonly cacheControl?: Lifetime | undefined
+}
+
+/** The fields of prerender-manifest.json that describe the paths for which `getStaticProps` has returned `notFound`. */
+interface PrerenderManifest {
+  readonly notFoundRoutes: readonly string[]
+  readonly routes: Record<
+    string,
+    { srcRoute: string | null; initialRevalidateSeconds?: number | false; initialExpireSeconds?: number } | undefined
+  >
 }
 
 interface FileSystemCache<Page> {
@@ -96,6 +112,7 @@ export class Build<Page extends BuiltEntry = BuiltEntry> {
   readonly #bodiesFolder: string
   readonly #dataTimes: ReadonlyMap<string, number>
   readonly #componentTimes: ReadonlyMap<string, number>
+  readonly #notFound: ReadonlyMap<string, BuiltEntry>
   /** The file caches for pages and for data, by their folder. */
   readonly #files = new Map<string, FileSystemCache<Page> | undefined>()
 
@@ -116,6 +133,7 @@ export class Build<Page extends BuiltEntry = BuiltEntry> {
     this.#bodiesFolder = join(bodiesFolderOf(serverDistDir), basename(record))
     this.#dataTimes = timesIn(join(record, 'data'))
     this.#componentTimes = timesIn(join(record, 'components'))
+    this.#notFound = notFoundPagesOf(serverDistDir)
     Build.current = this
   }
 
@@ -130,6 +148,11 @@ export class Build<Page extends BuiltEntry = BuiltEntry> {
     return this.#dataTimes.size > 0 ? this.#dataTimes.get(hashOf(key)) : undefined
   }
 
+  /** Returns whether the build has prerendered the key's page as `notFound`. */
+  isNotFound(key: string): boolean {
+    return this.#notFound.has(key)
+  }
+
   /** Returns whether the build has computed a 'use cache' result after the given time. */
   hasNewerComponent(key: string, timestamp: number): boolean {
     return this.#componentTimes.size > 0 && (this.#componentTimes.get(hashOf(key)) ?? 0) > timestamp
@@ -140,6 +163,7 @@ export class Build<Page extends BuiltEntry = BuiltEntry> {
    * handler's method.
    */
   async read(key: string, context: object, { fs }: BuildContext): Promise<Page | undefined> {
+    if (this.isNotFound(key)) return this.#notFound.get(key) as Page
     if (fs === undefined) return undefined
     const builtAt = this.dataTimeOf(key)
     const isData = builtAt !== undefined
@@ -190,14 +214,41 @@ const hashOf = (key: string) => createHash('sha256').update(key, 'utf16le').dige
 const pathsIn = (folder: string) =>
   existsSync(folder) ? readdirSync(folder, { recursive: true, encoding: 'utf8' }).sort() : []
 
+/** Returns the entries of the pages that the build has prerendered as `notFound`, which have no files, by key. */
+function notFoundPagesOf(serverDistDir: string): Map<string, BuiltEntry> {
+  const pages = new Map<string, BuiltEntry>()
+  const file = join(serverDistDir, '..', 'prerender-manifest.json')
+  if (!existsSync(file)) return pages
+  try {
+    const { notFoundRoutes, routes }: PrerenderManifest = JSON.parse(readFileSync(file, 'utf8'))
+    if (notFoundRoutes.length === 0) return pages
+    const { getRouteCacheKey } = moduleOfNext(serverDistDir, 'server/lib/route-cache-key.js')
+    const lastModified = Math.floor(statSync(file).mtimeMs)
+    for (const path of notFoundRoutes) {
+      const { srcRoute, initialRevalidateSeconds = false, initialExpireSeconds } = routes[path] ?? {}
+      const cacheControl = { revalidate: initialRevalidateSeconds, expire: initialExpireSeconds }
+      // A key includes the route. That of a path without parameters is the path itself, or the part after its locale.
+      for (const sourceRoute of srcRoute ? [srcRoute] : [path, path.replace(/^\/[^/]*\/?/, '/')])
+        pages.set(getRouteCacheKey(path, { kind: 'PAGES', sourceRoute }), { lastModified, value: null, cacheControl })
+    }
+  } catch (error) {
+    warn(
+      `Ringhold cannot read the \`notFound\` pages in ${file}, so their 404 can return after a revalidation: ${error}`,
+    )
+  }
+  return pages
+}
+
+const moduleOfNext = (serverDistDir: string, path: string) =>
+  createRequire(join(serverDistDir, 'index.js'))(`next/dist/${path}`)
+
 /**
  * Returns a file system cache of the application's own Next.js. The layout of the files changes between minor versions
  * of Next.js, so only its own code can read them reliably.
  */
 function openFiles<Page>(serverDistDir: string, options: object): FileSystemCache<Page> | undefined {
   try {
-    const load = createRequire(join(serverDistDir, 'index.js'))
-    const Files = load('next/dist/server/lib/incremental-cache/file-system-cache.js').default
+    const Files = moduleOfNext(serverDistDir, 'server/lib/incremental-cache/file-system-cache.js').default
     return new Files({ serverDistDir, maxMemoryCacheSize: 0, revalidatedTags: [], ...options })
   } catch (error) {
     warn(`Ringhold cannot read the prerendered pages or data in ${serverDistDir}, so they are made again: ${error}`)

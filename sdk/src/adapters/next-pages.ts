@@ -1,6 +1,6 @@
 /** The handler for pages, route handlers, images, and the results of `fetch` and `unstable_cache`. */
 import type { Cache } from '../cache-type.ts'
-import { Build, type BuildContext, BuildRecorder } from './next-build.ts'
+import { Build, type BuildContext, BuildRecorder, type Lifetime } from './next-build.ts'
 import { outsideRender } from './next-context.ts'
 import type { LocalCopies } from './next-copies.ts'
 import { FleetEntries } from './next-entries.ts'
@@ -26,11 +26,16 @@ interface StoredPage extends CachedPage {
   readonly buildId?: string | undefined
 }
 
-/** How many seconds a page stays fresh (`revalidate`), and how many seconds it may be served at all (`expire`). */
-interface Lifetime {
-  readonly revalidate: number | false
-  readonly expire?: number | undefined
-}
+/**
+ * The answer for a page that the build has prerendered as `notFound`, if the handler has no usable entry. Next.js would
+ * take null to mean the build's 404, and store that. An entry that was modified at -1 makes it render the page instead.
+ * If rendering fails, Next.js stores this entry with the same `expire`, by which the handler recognizes and ignores it.
+ */
+const mustRender = {
+  lastModified: -1,
+  value: null,
+  cacheControl: { revalidate: false, expire: Number.MAX_SAFE_INTEGER },
+} as const
 
 interface PageContext {
   readonly kind?: string | undefined
@@ -103,8 +108,9 @@ export function servingPages(cache: Cache, copies: LocalCopies): PageHandlerClas
       builds.set(context.serverDistDir, this.#build)
     }
 
-    get(key: string, context: PageContext = {}): Promise<CachedPage | null> {
-      return outsideRender(() => oneCall(cache, () => this.#get(key, context)))
+    async get(key: string, context: PageContext = {}): Promise<CachedPage | null> {
+      const page = await outsideRender(() => oneCall(cache, () => this.#get(key, context)))
+      return page ?? (this.#build?.isNotFound(key) ? unshared(mustRender) : null)
     }
 
     set(key: string, value: Page, context: PageContext = {}): Promise<void> {
@@ -140,6 +146,7 @@ export function servingPages(cache: Cache, copies: LocalCopies): PageHandlerClas
 
     async #set(key: string, value: Page, context: PageContext): Promise<void> {
       const { tags = [], cacheControl } = context
+      if (value === null && cacheControl?.expire === mustRender.cacheControl.expire) return
       const storedKey = this.#storedKeyOf(key)
       const prerendered = await this.#relationToPrerendered(key, value, context)
       // Invalidate the previous page through internal tags, so that it is not served again even if the new page is
@@ -197,7 +204,7 @@ export function servingPages(cache: Cache, copies: LocalCopies): PageHandlerClas
       const keyInBuild = this.#keyInBuildOf(key)
       if (!this.#mayBeBuilt(key) || outdated.has(keyInBuild)) return null
       const built = await this.#readBuilt(key, context)
-      if (!built?.value) return null
+      if (built === undefined) return null
       // A page may show data from any earlier moment of its build.
       const startedAt = this.#build?.startedAt ?? built.lastModified
       // If a regenerated entry has ever replaced the build's, that one is outdated. Their times are not compared,
@@ -211,10 +218,11 @@ export function servingPages(cache: Cache, copies: LocalCopies): PageHandlerClas
         return null
       }
       // Serve a prerendered page even if the invalidation records of its tags could not be read. Rendering the page
-      // again may need input that was available only at build time.
-      if (!isPageKey(key) && (state === 'unknown' || replacement === 'unknown')) return null
+      // again may need input that was available only at build time. A 404 could hide a page that has been published.
+      const isRenderedPage = isPageKey(key) && built.value !== null
+      if (!isRenderedPage && (state === 'unknown' || replacement === 'unknown')) return null
       const page = unshared(built)
-      prerenderedValues.add(page.value as object)
+      if (page.value) prerenderedValues.add(page.value)
       return state === 'stale' ? asStale(page) : page
     }
 

@@ -378,6 +378,53 @@ test('a prerendered page is served until it is invalidated or replaced, and neve
   for (const handler of [first, second]) t.match(await handler.get('/built/d'), { value: { html: 'built' } })
 })
 
+test('a page that was `notFound` in the build is rendered again instead of going back to that 404', async (t) => {
+  const routes = {
+    '/posts/draft': { srcRoute: '/posts/[id]', initialRevalidateSeconds: 60, initialExpireSeconds: 3600 },
+    '/fr/terms': { srcRoute: null, initialRevalidateSeconds: false },
+  }
+  const context = buildOf(t, {
+    BUILD_ID: 'drafts',
+    'prerender-manifest.json': JSON.stringify({ routes, notFoundRoutes: Object.keys(routes) }),
+    'node_modules/next/dist/server/lib/route-cache-key.js':
+      'exports.getRouteCacheKey = (path, { sourceRoute }) => sourceRoute + path',
+  })
+  const key = '/posts/[id]/posts/draft'
+  const cache = client.cache('drafts')
+  const newProcess = (more = {}) => new (cacheHandler(cache))({ ...context, ...more })
+  /** Returns how Next.js treats the handler's answer. For these paths, it takes null for the build's 404. */
+  async function outcomeOf(key: string, handler = newProcess()) {
+    const entry = await handler.get(key)
+    return entry === null ? 'null' : entry.lastModified === -1 ? 'renders' : (entry.value?.kind ?? '404')
+  }
+  t.match(await newProcess().get(key), { value: null, cacheControl })
+  t.strictSame([await outcomeOf('/terms/fr/terms'), await outcomeOf('/[...all]/posts/draft')], ['404', 'null'])
+
+  const onDemand = newProcess({ _requestHeaders: { 'x-prerender-revalidate': 'id' } })
+  for (const kind of ['published', 'corrected']) {
+    const seen = new Set<string>()
+    const { set } = cache
+    cache.set = async (name, ...rest) => {
+      seen.add(await outcomeOf(key))
+      return set.call(cache, name, ...rest)
+    }
+    // Another process reads the page before each write of the revalidation.
+    await onDemand.set(key, { kind }, { cacheControl }).finally(() => Reflect.deleteProperty(cache, 'set'))
+    t.strictSame([[...seen], await outcomeOf(key)], [[kind === 'published' ? '404' : 'published', 'renders'], kind])
+  }
+
+  for await (const name of cache.keys()) if (name.endsWith(key) && !name.startsWith('tag:')) await cache.delete(name)
+  t.equal(await outcomeOf(key), 'renders', 'after an eviction')
+  const failing = newProcess()
+  const expire = (await failing.get(key))?.cacheControl?.expire
+  await failing.set(key, null, { cacheControl: { revalidate: 3, expire } })
+  t.equal(await outcomeOf(key), 'renders', 'after a regeneration has failed')
+  await onDemand.set(key, null, { cacheControl })
+  t.equal(await outcomeOf(key), '404', 'after the page has become `notFound` again')
+  t.capture(cache, 'lookup', async () => ({ found: false, reason: 'unreachable' }))
+  t.equal(await outcomeOf('/terms/fr/terms'), 'renders', 'in an outage')
+})
+
 test("a server uses its build's data where the fleet's is absent or older, and never goes back", async (t) => {
   const cache = client.cache('built-data')
   const previous = new (cacheHandler(cache))(buildOf(t, { BUILD_ID: 'one' }))
