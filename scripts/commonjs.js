@@ -38,6 +38,7 @@ async function convert() {
     target: 'node20.19',
     // Jest's default configuration does not support dynamic `import()`.
     supported: { 'dynamic-import': false },
+    define: { 'import.meta.dirname': '__dirname' },
     minifyWhitespace: true,
     minifySyntax: true,
   })

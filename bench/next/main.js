@@ -73,8 +73,7 @@ function readOptions() {
 /** Installs the packed SDK and the tests' version of Next.js, and builds the site. */
 async function build() {
   cpSync(join(import.meta.dirname, 'site'), folder, { recursive: true })
-  for (const path of ['cache', 'app/layout.js'])
-    cpSync(join(root, 'examples/next', path), join(folder, path), { recursive: true })
+  cpSync(join(root, 'examples/next/app/layout.js'), join(folder, 'app/layout.js'))
   const pack = ['pack', '--silent', '--ignore-scripts', '--workspace', 'sdk', '--pack-destination', folder]
   const tarball = execFileSync('npm', pack, { cwd: root, encoding: 'utf8' }).trim()
   await npmInstall('next-site', folder, ['--ignore-scripts', `./${tarball}`])
@@ -87,7 +86,7 @@ async function build() {
 function start(cache) {
   const server = spawn(process.execPath, [next, 'start', '--hostname', host, '--port', '0'], {
     cwd: cache === 'ringhold' ? folder : join(folder, 'own'),
-    env: { ...env, CACHE: cache, NODES: `http://${host}:${fleet.ports[0]}` },
+    env: { ...env, CACHE: cache, RINGHOLD_NODES: `http://${host}:${fleet.ports[0]}` },
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   return new Promise((resolve, reject) => {

@@ -3,6 +3,8 @@
  */
 import { spawn } from 'node:child_process'
 
+process.env.RINGHOLD_NODES ||= 'http://127.0.0.1:7001'
+
 /** Starts a Next.js server and resolves with its process and URL once it is listening. */
 function start() {
   const server = spawn('node_modules/.bin/next', ['start', '--hostname', '127.0.0.1', '--port', '0'])

@@ -25,6 +25,7 @@ export const npmProjects = {
   installed: { folder: 'test/packages/installed', workspaces: [sdk, node, cli] },
   nest: { folder: 'examples/nest', workspaces: [sdk] },
   next: { folder: 'test/packages/next', workspaces: [sdk] },
+  'next-15': { folder: 'test/packages/next-15', workspaces: [sdk] },
   'next-site': { folder: 'test/packages/next-site', workspaces: [sdk] },
   'redis-clients': { folder: 'test/redis/clients', workspaces: [] },
   site: { folder: 'site', workspaces: [] },

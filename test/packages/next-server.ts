@@ -16,7 +16,7 @@ export interface NextCommand {
 
 export interface NextServer {
   readonly name: string
-  /** Requests a path. `shown` is the text of the first paragraph, or the status if it is not 200. */
+  /** Requests a path. `shown` is the text of the first paragraph or sitemap entry, or the status if it is not 200. */
   request(path: string, init?: RequestInit): Promise<NextReply>
   log(): string
   stop(): Promise<void>
@@ -67,7 +67,7 @@ export async function startServer(t: Test, command: NextCommand): Promise<NextSe
     const reply = await fetch(url + path, init)
     const { status, headers } = reply
     const html = await reply.text()
-    const shown = status === 200 ? (/<p>(.*?)<\/p>/.exec(html)?.[1] ?? '') : `${status}`
+    const shown = status === 200 ? (/<(?:p|loc)>(.*?)<\/(?:p|loc)>/.exec(html)?.[1] ?? '') : `${status}`
     return { status, shown, html, headers, cache: headers.get('x-nextjs-cache') }
   }
   return { name, request, log, stop }

@@ -13,43 +13,45 @@ import { Shop } from './next-shop.ts'
 
 /** docs/adapters.md gives the reasons. */
 const differences = {
-  'an invalidation in edge code logs an error': { own: false, ringhold: true },
   'data that only servers have fetched outlives a deploy': { own: 'guest g', ringhold: 'guest c' },
   'an invalidation during a build reaches its pages': { own: 'f', ringhold: 'g' },
 }
 
 /** The project `next` has the oldest supported version of Next.js, and `next-site` the newest. */
 const runs = [
-  ['next-site', 'classic', 'standalone'],
-  ['next-site', 'components', 'start'],
+  ['next-site', 'classic', 'standalone', 'withRinghold'],
+  ['next-site', 'classic', 'start', 'files'],
+  ['next-site', 'components', 'start', 'withRinghold'],
   // With webpack, Next.js 16.5.3 cannot build the classic shop's edge route, even with its own cache.
-  ['next-site', 'components', 'webpack'],
-  ['next-site', 'components', 'dev'],
-  ['next', 'classic', 'start'],
-  ['next', 'components', 'standalone'],
+  ['next-site', 'components', 'webpack', 'withRinghold'],
+  ['next-site', 'components', 'dev', 'withRinghold'],
+  ['next', 'classic', 'start', 'withRinghold'],
+  ['next', 'classic', 'webpack', 'withRinghold'],
+  ['next', 'components', 'standalone', 'withRinghold'],
 ] as const
 
 const outageMs = 10_000
 const timeout = 1_800_000
 root.setTimeout(2 * timeout)
 
-for (const [project, model, mode] of runs) {
-  test(`the shop responds alike with both caches: ${project}, ${model}, ${mode}`, { timeout }, async (t) => {
+for (const [project, model, mode, ringhold] of runs) {
+  test(`the shop responds alike with both caches: ${project}, ${model}, ${mode}, ${ringhold}`, {
+    timeout,
+  }, async (t) => {
     const { path } = await FreshFolder.with(t, project)
     const fleet = await createTestFleet()
     t.teardown(() => fleet.close())
-    // Next.js 16.4.0 generates invalid code for `cacheHandlers` in an edge route, so the manual says to omit them.
-    const omitsCacheHandlers = project === 'next' && model === 'classic'
-    for (const cache of ['own', 'ringhold'] as const) {
+    for (const cache of ['own', ringhold] as const) {
       await t.test(cache, { timeout }, async (t) => {
-        const shop = await Shop.create(t, { project: path, cache, nodes: fleet.urls, model, mode, omitsCacheHandlers })
+        const shop = await Shop.create(t, { project: path, cache, nodes: fleet.urls, model, mode })
         await shop.deploy()
         if (mode === 'dev') return develop(t, shop)
         await browse(t, shop)
         await publish(t, shop)
+        await publishPosts(t, shop)
         if (mode === 'webpack') return
         await redeploy(t, shop)
-        if (cache === 'ringhold') await disrupt(t, shop, fleet)
+        if (cache !== 'own') await disrupt(t, shop, fleet)
       })
     }
   })
@@ -88,18 +90,26 @@ async function browse(t: Test, shop: Shop): Promise<void> {
   for (const path of ['/product/gone', '/unknown']) await shows(path, '404')
   await shows('/account', 'ada a', { headers: { cookie: 'user=ada' } })
   await becomes('/post/ticker', 'b')
+  // Standalone output lacks the data of its build. With Cache Components, the prices are part of the prerendered shell.
+  await shows('/prices', shop.isStandalone && shop.setup.model === 'classic' ? 'b' : 'a')
   const [cookie = ''] = (await request('/draft', { method: 'POST' })).headers.get('set-cookie')?.split(';') ?? []
   await shows('/', 'draft b', { headers: { cookie } })
   await shows('/', 'public a')
-  if (shop.setup.model !== 'classic') return
+  if (shop.setup.model !== 'classic') {
+    // The second request waits until the first has stored its result.
+    for (let count = 0; count < 2; count++) await request('/stock')
+    for (let count = 0; count < 8; count += shop.servers.length) await shows('/stock', 'b')
+    t.equal(shop.requested.filter((path) => path === '/stock').length, 1, "'use cache' runs once for ten requests")
+    return
+  }
   await shows('/about', 'a')
   await shows('/edge', 'b')
   await shows('/product/edge', 'a a b')
   await isCached('/product/edge')
   shop.text = 'x'
   t.equal((await request('/edge', { method: 'POST' })).shown, 'done')
-  const { cache, omitsCacheHandlers } = shop.setup
-  if (differences['an invalidation in edge code logs an error'][cache] && !omitsCacheHandlers)
+  // Only the handler files name `cacheHandlers` for the classic shop, and edge code cannot reach those.
+  if (shop.setup.cache === 'files')
     await until(() => shop.servers.some(({ log }) => /Error.*edge runtime/.test(log())), 'the error is logged', polling)
   else await becomes('/product/edge', 'a a x')
 }
@@ -129,9 +139,37 @@ async function publish(t: Test, shop: Shop): Promise<void> {
   await becomes('/product/lamp', 'e e e')
 }
 
+async function publishPosts(t: Test, shop: Shop): Promise<void> {
+  const { shows, request, becomes } = stepsOf(t, shop)
+  await shows('/sitemap.xml', 'a')
+  for (const [text, profile] of Object.entries({ p: '&profile=max', q: '&profile=max', r: '' })) {
+    shop.text = text
+    await request(`/invalidate?tag=posts${profile}`)
+    for (const path of ['/feed', '/sitemap.xml']) await becomes(path, text)
+  }
+
+  await shows('/post/draft', '404')
+  for (const text of ['published', 'corrected', 'withdrawn', 'restored']) {
+    const before = (await request('/post/draft')).shown
+    const expected = text === 'withdrawn' ? '404' : text
+    const seen = new Set([before, expected])
+    let isPublishing = true
+    const visitors = [...shop.servers, ...shop.servers].map(async ({ request }) => {
+      while (isPublishing) seen.add((await request('/post/draft')).shown)
+    })
+    shop.text = text
+    await request('/api/revalidate?path=/post/draft')
+    isPublishing = false
+    await Promise.all(visitors)
+    t.strictSame([...seen], [before, expected], `visitors see only the old and the ${text} post`)
+    await shows('/post/draft', expected)
+  }
+}
+
 async function redeploy(t: Test, shop: Shop): Promise<void> {
   const { shows, request, becomes, isCached } = stepsOf(t, shop)
-  const { cache, model } = shop.setup
+  const { model } = shop.setup
+  const cache = shop.setup.cache === 'own' ? 'own' : 'ringhold'
   shop.text = 'f'
   // The build has read the offer when it requests the conditions, but has not yet written the page.
   shop.onContent = async (path) => void (path === '/conditions' && (await request('/invalidate?tag=offer')))
@@ -194,7 +232,7 @@ async function disrupt(t: Test, shop: Shop, fleet: TestFleet): Promise<void> {
 async function untilRecorded(t: Test, { setup }: Shop, { tags, since }: { tags: string[]; since: number }) {
   const client = new Ringhold({ nodes: setup.nodes, failOpen: true })
   t.teardown(() => client.close())
-  for (const name of setup.omitsCacheHandlers ? ['pages'] : ['pages', 'components']) {
+  for (const name of setup.model === 'classic' && setup.cache !== 'files' ? ['pages'] : ['pages', 'components']) {
     for (const tag of tags) {
       const recordedAt = async () => (await client.cache(name).get<{ stale: number }>(`tag:${tag}`))?.stale ?? 0
       await until(async () => (await recordedAt()) >= since, `${name} has the invalidation of ${tag}`, polling)

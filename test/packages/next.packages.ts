@@ -17,7 +17,12 @@ process.env.NEXT_TELEMETRY_DISABLED = '1'
 
 function start(t: Test, name: string, folder: FreshFolder, cwd: string): Promise<NextServer> {
   const args = [nextIn(folder.path), 'start', '--hostname', '127.0.0.1', '--port', '0']
-  return startServer(t, { name, cwd, args, env: { NODES: folder.node, SOURCE: join(folder.path, 'source.txt') } })
+  return startServer(t, {
+    name,
+    cwd,
+    args,
+    env: { RINGHOLD_NODES: folder.node, SOURCE: join(folder.path, 'source.txt') },
+  })
 }
 
 /**
@@ -73,7 +78,7 @@ test("a Next.js application responds alike with the fleet and with Next.js's own
 
   await t.test('the example prints the output that its comments show', async (t) => {
     const text = await readFile(join(folder.path, 'two-processes.js'), 'utf8')
-    t.equal(await folder.run('node two-processes.js'), printedBy(text))
+    t.equal(await folder.run('node two-processes.js', { RINGHOLD_NODES: folder.node }), printedBy(text))
   })
 
   await t.test('the first build', async (t) => {

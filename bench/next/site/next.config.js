@@ -1,9 +1,6 @@
-import { join } from 'node:path'
+import { withRinghold } from '@ringhold/sdk/next'
 
-const handler = { cacheHandler: join(import.meta.dirname, 'cache/pages.js'), cacheMaxMemorySize: 0 }
+// Do not look for a newer Next.js on the internet.
+const config = { cacheMaxMemorySize: 268_435_456, experimental: { agentUpgrade: false } }
 
-export default {
-  ...(process.env.CACHE === 'ringhold' ? handler : { cacheMaxMemorySize: 268_435_456 }),
-  // Do not look for a newer Next.js on the internet.
-  experimental: { agentUpgrade: false },
-}
+export default process.env.CACHE === 'ringhold' ? withRinghold(config) : config

@@ -41,6 +41,8 @@ export function limitHeaders(): never {
   throw unsupported('`limitHeaders`')
 }
 
+export const withRinghold = <Config>(config: Config): Config => config
+
 export function cacheHandler() {
   return class {
     async get(): Promise<null> {

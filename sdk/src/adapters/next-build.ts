@@ -4,6 +4,7 @@
  *
  *       server/pages/_ringhold/RUN/
  *         started                when the build began to read data, in Unix milliseconds
+ *         options                the options of `withRinghold`, if the configuration uses it
  *         data/HASH-TIME         an empty file for each result of `fetch` or `unstable_cache`
  *         components/HASH-TIME   an empty file for each 'use cache' result
  *       cache/ringhold/RUN/      the bodies of the data, in the file cache of Next.js
@@ -59,6 +60,15 @@ const buildMemoryBytes = 52_428_800
 /** Returns whether this process is a part of `next build`. */
 export const isBuilding = (): boolean => process.env.NEXT_PHASE === 'phase-production-build'
 
+/** The variable in which `withRinghold` passes its options to the handlers, as JSON. */
+export const optionsVariable = 'NEXT_RINGHOLD_OPTIONS'
+
+/** Returns the value that `optionsVariable` had in the build whose output is in `distDir`. */
+export function recordedOptions(distDir: string): string | undefined {
+  const file = join(recordOf(join(distDir, 'server')), 'options')
+  return existsSync(file) ? readFileSync(file, 'utf8') : undefined
+}
+
 /** Writes the record of a running build. All of the build's workers share the files. */
 export class BuildRecorder<Page = unknown> {
   /** The latest recorder of this process, for the 'use cache' handler, to which Next.js gives no context. */
@@ -72,6 +82,8 @@ export class BuildRecorder<Page = unknown> {
     this.#folder = join(recordsFolderOf(serverDistDir), run)
     for (const folder of [this.#folder, bodies]) removeSiblingsOf(folder)
     for (const kind of ['data', 'components']) mkdirSync(join(this.#folder, kind), { recursive: true })
+    const options = process.env[optionsVariable]
+    if (options !== undefined) writeFileSync(join(this.#folder, 'options'), options)
     try {
       writeFileSync(join(this.#folder, 'started'), `${Date.now()}`, { flag: 'wx' })
     } catch (error) {

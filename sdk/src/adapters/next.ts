@@ -1,6 +1,6 @@
 /**
- * Cache handlers that let all processes of a Next.js application share one cache. Make each handler the default export
- * of a file that next.config refers to:
+ * Cache handlers that let all processes of a Next.js application share one cache. `withRinghold` sets them up. An
+ * application with its own client instead makes each handler the default export of a file that next.config refers to:
  *
  *    cacheHandler                    cacheHandler(client.cache('pages'))                  pages, routes, fetch, images
  *    cacheHandlers.default, .remote  cacheComponentsHandler(client.cache('components'))   'use cache'
@@ -18,6 +18,7 @@ import { LocalCopies } from './next-copies.ts'
 import { BuildingPages, type PageHandlerClass, servingPages } from './next-pages.ts'
 
 export type { ComponentEntry } from './next-components.ts'
+export { type WithRingholdOptions, withRinghold } from './next-config.ts'
 
 export interface CacheHandlerOptions {
   /**

@@ -8,24 +8,35 @@ import * as sdk from '#sdk/index.js'
 import { test } from '#tap'
 import { root } from '../../lockfiles/projects.ts'
 
-const example = join(root, 'examples/next')
+const example = join(root, 'test/packages/next-site/files')
 
-test("the example's handlers load without Node.js, cache nothing, and refuse invalidations", async (t) => {
-  const contents = `export { default as Pages } from './cache/pages.js'
-    export { default as components } from './cache/components.js'
-    export { client } from './cache/client.js'`
-  const options = { bundle: true, write: false, conditions: ['edge-light'], globalName: 'site' }
-  const [bundle] = buildSync({ stdin: { contents, resolveDir: example }, ...options }).outputFiles ?? []
-  const { Pages, components, client } = runInNewContext(`${bundle?.text}; site`, { process: { env: {} } })
-  const pages = new Pages()
-  await pages.set('data', { kind: 'FETCH' })
-  t.strictSame([await pages.get('data'), await components.get('price')], [null, undefined])
-  await pages.revalidateTag([])
-  const refused = { code: 'RINGHOLD_UNSUPPORTED', message: /edge runtime/ }
-  await t.rejects(pages.revalidateTag('prices'), refused)
-  await t.rejects(components.updateTags(['prices']), refused)
-  await t.rejects((await client.connect()).cache('users').delete('ada'), refused)
-})
+const shipped = next.withRinghold({ cacheComponents: true }) as {
+  cacheHandler?: string
+  cacheHandlers?: { default: string }
+}
+const handlerFiles = {
+  "a site's own handlers": ['./cache/pages.js', './cache/components.js'],
+  'the handlers of `withRinghold`': [shipped.cacheHandler, shipped.cacheHandlers?.default],
+}
+
+for (const [subject, [pagesFile, componentsFile]] of Object.entries(handlerFiles)) {
+  test(`${subject} load without Node.js, cache nothing, and refuse invalidations`, async (t) => {
+    const contents = `export { default as Pages } from ${JSON.stringify(pagesFile)}
+      export { default as components } from ${JSON.stringify(componentsFile)}
+      export { client } from './cache/client.js'`
+    const options = { bundle: true, write: false, conditions: ['edge-light'], globalName: 'site', tsconfigRaw: '{}' }
+    const [bundle] = buildSync({ stdin: { contents, resolveDir: example }, ...options }).outputFiles ?? []
+    const { Pages, components, client } = runInNewContext(`${bundle?.text}; site`, { process: { env: {} } })
+    const pages = new Pages()
+    await pages.set('data', { kind: 'FETCH' })
+    t.strictSame([await pages.get('data'), await components.get('price')], [null, undefined])
+    await pages.revalidateTag([])
+    const refused = { code: 'RINGHOLD_UNSUPPORTED', message: /edge runtime/ }
+    await t.rejects(pages.revalidateTag('prices'), refused)
+    await t.rejects(components.updateTags(['prices']), refused)
+    await t.rejects((await client.connect()).cache('users').delete('ada'), refused)
+  })
+}
 
 test('a bundler that sets `edge-light` gets the real SDK if it also names a runtime with sockets', async (t) => {
   const contents = ['@ringhold/sdk', '@ringhold/sdk/next']
@@ -39,6 +50,7 @@ test('a bundler that sets `edge-light` gets the real SDK if it also names a runt
       conditions,
       bundle: true,
       write: false,
+      tsconfigRaw: '{}',
       metafile: true,
       plugins: [empty],
     })
@@ -54,7 +66,7 @@ test('edge code can import every name of the client and the handlers', async (t)
   t.strictSame(Object.keys(edge).sort(), Object.keys({ ...sdk, ...next }).sort())
 })
 
-test('the manual prints the cache files of the example, which the tests run', async (t) => {
+test('the manual prints the handler files that the tests run', async (t) => {
   const manual = readFileSync(join(root, 'docs/adapters.md'), 'utf8')
   for (const file of ['cache/client.js', 'cache/pages.js', 'cache/components.js'])
     t.ok(manual.includes(`// ${file}\n${readFileSync(join(example, file), 'utf8')}`), file)

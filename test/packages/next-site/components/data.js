@@ -4,5 +4,6 @@ import { content } from './content.js'
 export async function computed(name) {
   'use cache'
   cacheTag(name)
+  await content('token')
   return content(name)
 }

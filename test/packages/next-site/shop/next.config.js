@@ -1,14 +1,20 @@
 import { join } from 'node:path'
-import example from './example.config.js'
+import { withRinghold } from '@ringhold/sdk/next'
 
-const { cacheComponents, partialPrefetching, ...handlers } = example
-const { CACHE, MODEL, STANDALONE, NO_CACHE_HANDLERS } = process.env
-if (NO_CACHE_HANDLERS) delete handlers.cacheHandlers
+const { CACHE, MODEL, STANDALONE, SITE } = process.env
+const components = join(import.meta.dirname, 'cache/components.js')
 
-export default {
-  ...(CACHE === 'ringhold' && { ...handlers, images: { customCacheHandler: true } }),
-  ...(MODEL === 'components' && { cacheComponents, partialPrefetching }),
+const config = {
+  ...(CACHE !== 'own' && { images: { customCacheHandler: true } }),
+  ...(CACHE === 'files' && {
+    cacheHandler: join(import.meta.dirname, 'cache/pages.js'),
+    cacheHandlers: { default: components, remote: components },
+    cacheMaxMemorySize: 0,
+  }),
+  ...(MODEL === 'components' && { cacheComponents: true, partialPrefetching: true }),
   ...(STANDALONE && { output: 'standalone' }),
   outputFileTracingRoot: join(import.meta.dirname, '..'),
   experimental: { cpus: 2, turbopackMinify: false, turbopackSourceMaps: false, serverMinification: false },
 }
+
+export default CACHE === 'withRinghold' ? withRinghold(config, { name: SITE || undefined }) : config

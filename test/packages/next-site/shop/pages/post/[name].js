@@ -1,9 +1,11 @@
 import { content } from '../../content.js'
 
-export const getStaticPaths = () => ({ paths: ['/post/opening'], fallback: 'blocking' })
+export const getStaticPaths = () => ({ paths: ['/post/opening', '/post/draft'], fallback: 'blocking' })
 
 export async function getStaticProps({ params: { name } }) {
-  return { props: { text: await content(name) }, revalidate: name === 'ticker' ? 1 : false }
+  const text = await content(name)
+  if (name === 'draft' && ['a', 'withdrawn'].includes(text)) return { notFound: true }
+  return { props: { text }, revalidate: name === 'ticker' ? 1 : false }
 }
 
 export default function Post({ text }) {

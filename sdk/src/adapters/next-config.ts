@@ -1,0 +1,98 @@
+/** `withRinghold`, which names the SDK's own handler files in a Next.js configuration, and passes its options to them. */
+import { join } from 'node:path'
+import { checkNames } from '../call-options.ts'
+import { badOption } from '../protocol/bad-option.ts'
+import { optionsVariable } from './next-build.ts'
+import { LocalCopies } from './next-copies.ts'
+
+export interface WithRingholdOptions {
+  /**
+   * Names the caches `NAME-pages` and `NAME-components` instead of `pages` and `components`. Each site and environment
+   * on one fleet needs its own name. A server's variable RINGHOLD_NEXT_NAME overrides it.
+   */
+  readonly name?: string | undefined
+  /**
+   * Whether the servers share the results of 'use cache'. Default: whether the configuration enables `cacheComponents`
+   * or `experimental.useCache`.
+   */
+  readonly useCache?: boolean | undefined
+  /** The most bytes of decoded entries that each handler keeps in its process, as in `CacheHandlerOptions`. */
+  readonly localBytesMax?: number | undefined
+}
+
+/** The fields of a Next.js configuration that concern its caches. */
+interface CacheConfig {
+  readonly cacheHandler?: string | undefined
+  readonly cacheHandlers?: Record<string, string | undefined> | undefined
+  readonly cacheComponents?: boolean | undefined
+  readonly env?: object | undefined
+  readonly experimental?: Pick<CacheConfig, 'cacheHandlers' | 'cacheComponents'> & { useCache?: boolean | undefined }
+}
+
+/**
+ * Returns a Next.js configuration with which all servers share their cache. It takes an object, a function or a promise,
+ * and returns the same kind. Apply it outermost, so that it sees the settings of other wrappers.
+ *
+ * The servers connect as `Ringhold.fromEnv()` does, and a build needs no fleet. Without RINGHOLD_NODES, `next dev` keeps
+ * the cache of Next.js. Throws RINGHOLD_BAD_OPTION for an invalid option, or if it would replace a cache handler.
+ */
+export function withRinghold<Config extends object>(config: Config, options: WithRingholdOptions = {}): Config {
+  checkNames(options, new Set(['name', 'useCache', 'localBytesMax']), '`withRinghold`')
+  const { name, useCache, localBytesMax } = options
+  cacheNamesOf(name, '`name`')
+  new LocalCopies(localBytesMax)
+  if (useCache !== undefined && typeof useCache !== 'boolean')
+    throw badOption(`\`useCache\` must be true or false, not ${String(useCache)}`)
+  // The handlers load in this process, or in a build's workers, which inherit its variables.
+  const passed = JSON.stringify({ name, localBytesMax })
+  process.env[optionsVariable] = passed
+
+  function wrap(inner: unknown): unknown {
+    if (typeof inner === 'function') return (...args: unknown[]) => wrap(inner(...args))
+    if (typeof inner !== 'object' || inner === null)
+      throw badOption(`\`withRinghold\` takes a Next.js configuration, not ${String(inner)}`)
+    if ('then' in inner && typeof inner.then === 'function') return inner.then(wrap)
+    const configured = withHandlers(inner, useCache, passed)
+    return process.env.__NEXT_DEV_SERVER && !process.env.RINGHOLD_NODES ? inner : configured
+  }
+  return wrap(config) as Config
+}
+
+/** Returns the names of a site's caches. Throws RINGHOLD_BAD_OPTION, naming the `source`, if the name is invalid. */
+export function cacheNamesOf(name: unknown, source: string): { pages: string; components: string } {
+  if (name === undefined) return { pages: 'pages', components: 'components' }
+  // With the longer suffix, a name of 53 characters reaches the 64 that a cache's name may have.
+  if (typeof name !== 'string' || !/^[a-z0-9][a-z0-9_-]{0,52}$/.test(name)) {
+    const rule = 'must be 1 to 53 lowercase letters, digits, "-" or "_", and start with a letter or digit'
+    throw badOption(`${source} ${rule}, not ${JSON.stringify(name)}`)
+  }
+  return { pages: `${name}-pages`, components: `${name}-components` }
+}
+
+function withHandlers(config: CacheConfig, useCache: boolean | undefined, passed: string): object {
+  const { experimental } = config
+  const hasUseCache = Boolean(config.cacheComponents || experimental?.cacheComponents || experimental?.useCache)
+  const sharesUseCache = useCache ?? hasUseCache
+  const own = { ...experimental?.cacheHandlers, ...config.cacheHandlers }
+  const components = (kind: string) => handlerFile('components', `cacheHandlers.${kind}`, own[kind])
+  return {
+    ...config,
+    cacheHandler: handlerFile('pages', 'cacheHandler', config.cacheHandler),
+    ...(sharesUseCache && { cacheHandlers: { ...own, default: components('default'), remote: components('remote') } }),
+    // Other processes could not invalidate an in-process cache. An unshared 'use cache' has no other, and keeps it.
+    ...((sharesUseCache || !hasUseCache) && { cacheMaxMemorySize: 0 }),
+    // A build in the mode `compile` has no workers to record the options, but its servers get these variables.
+    env: { ...config.env, [optionsVariable]: passed },
+  }
+}
+
+/** Returns the path of a handler file of the SDK, unless the `setting` names another file already. */
+function handlerFile(kind: 'pages' | 'components', setting: string, current: string | undefined): string {
+  // Next.js loads next.config.ts as CommonJS, but only the ES modules have a variant for the edge runtime.
+  const file = join(import.meta.dirname.replace(/commonjs.(?=adapters$)/, ''), `next-${kind}-file.js`)
+  if (current && current !== file)
+    throw badOption(
+      `\`withRinghold\` would replace \`${setting}\` (${current}); remove that setting or \`withRinghold\``,
+    )
+  return file
+}

@@ -1,0 +1,47 @@
+/** The handlers that `withRinghold` names. A server creates their client from its own environment variables. */
+import { Ringhold } from '../index.ts'
+import { unquoted } from '../protocol/addresses.ts'
+import { badOption } from '../protocol/bad-option.ts'
+import { cacheComponentsHandler, cacheHandler } from './next.ts'
+import { isBuilding, optionsVariable, recordedOptions } from './next-build.ts'
+import { cacheNamesOf, type WithRingholdOptions } from './next-config.ts'
+
+/** Returns the options of `withRinghold`. In standalone output, next.config does not run, but the build has them. */
+function passedOptions(): WithRingholdOptions | undefined {
+  const { distDir = '.next' } = JSON.parse(process.env.__NEXT_PRIVATE_STANDALONE_CONFIG ?? '{}')
+  const text = process.env[optionsVariable] ?? recordedOptions(distDir)
+  return text === undefined ? undefined : JSON.parse(text)
+}
+
+function configuredCaches(options: WithRingholdOptions | undefined) {
+  const override = unquoted(process.env.RINGHOLD_NEXT_NAME ?? '') || undefined
+  // The default name could mix this site's entries with those of another.
+  if (options === undefined && override === undefined)
+    throw badOption('the build output lacks the options of `withRinghold`; build again, or set RINGHOLD_NEXT_NAME')
+  const names = cacheNamesOf(override ?? options?.name, 'RINGHOLD_NEXT_NAME')
+  const client = Ringhold.fromEnv()
+  return { pages: client.cache(names.pages), components: client.cache(names.components) }
+}
+
+/** Returns caches that are always in an outage, because no server can listen on port 0. */
+function unreachableCaches() {
+  const client = new Ringhold({ nodes: 'http://127.0.0.1:0' })
+  return { pages: client.cache('pages'), components: client.cache('components') }
+}
+
+function cachesOf(options: WithRingholdOptions | undefined) {
+  if (isBuilding()) return unreachableCaches()
+  try {
+    return configuredCaches(options)
+  } catch (error) {
+    console.error(`Ringhold caches nothing for this Next.js server: ${(error as Error).message}`)
+    return unreachableCaches()
+  }
+}
+
+const options = passedOptions()
+const caches = cachesOf(options)
+const handlerOptions = { localBytesMax: options?.localBytesMax }
+
+export const pages = cacheHandler(caches.pages, handlerOptions)
+export const components = cacheComponentsHandler(caches.components, handlerOptions)

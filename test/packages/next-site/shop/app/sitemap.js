@@ -1,0 +1,6 @@
+import { computed } from '../data.js'
+
+export default async function sitemap() {
+  await computed('settings')
+  return [{ url: await computed('posts') }]
+}

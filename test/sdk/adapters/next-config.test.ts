@@ -1,0 +1,114 @@
+import { execFile } from 'node:child_process'
+import { existsSync, mkdtempSync, rmSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { createTestFleet } from '#node/testing/test-fleet.js'
+import { withRinghold } from '#sdk/adapters/next.js'
+import { Ringhold } from '#sdk/index.js'
+import { test } from '#tap'
+
+interface Config {
+  cacheHandler?: string
+  cacheHandlers?: Record<string, string>
+  cacheMaxMemorySize?: number
+  [name: string]: unknown
+}
+
+const { cacheHandler = '', cacheHandlers } = withRinghold<Config>({ cacheComponents: true })
+
+test("the handler for 'use cache' is named only for that feature or the option", async (t) => {
+  const rows: [Config, boolean | undefined, typeof cacheHandlers, number | undefined][] = [
+    [{}, undefined, undefined, 0],
+    [{ cacheComponents: true }, undefined, cacheHandlers, 0],
+    [{ experimental: { useCache: true } }, undefined, cacheHandlers, 0],
+    [{ cacheMaxMemorySize: 5 }, true, cacheHandlers, 0],
+    [{ cacheComponents: true }, false, undefined, undefined],
+  ]
+  for (const [config, useCache, handlers, memory] of rows) {
+    const wrapped = withRinghold(Object.freeze(config), { useCache })
+    t.strictSame(
+      [wrapped.cacheHandler, wrapped.cacheHandlers, wrapped.cacheMaxMemorySize],
+      [cacheHandler, handlers, memory],
+    )
+  }
+  t.strictSame([cacheHandler, cacheHandlers?.default ?? '', cacheHandlers?.remote ?? ''].map(existsSync), [
+    true,
+    true,
+    true,
+  ])
+})
+
+test('a configuration may be a function, a promise or CommonJS, and keeps its other settings', async (t) => {
+  const config = { cacheComponents: true, env: { OWN: '1' }, cacheHandlers: { sessions: 'own.js' } }
+  const expected = withRinghold(config)
+  t.match(expected, { env: { OWN: '1' }, cacheHandlers: { ...cacheHandlers, sessions: 'own.js' } })
+  t.strictSame(withRinghold((phase: string) => ({ ...config, phase }))('build'), { ...expected, phase: 'build' })
+  t.strictSame(await withRinghold(async () => config)(), expected)
+  t.strictSame(await withRinghold(Promise.resolve(config)), expected)
+  t.strictSame(withRinghold(expected), expected)
+  t.strictSame(createRequire(import.meta.url)('@ringhold/sdk/next').withRinghold(config), expected)
+})
+
+test("a handler of one's own is never replaced, and invalid options are refused", async (t) => {
+  const rows: [unknown, object, string][] = [
+    [{ cacheHandler: 'own.js' }, {}, '`cacheHandler` (own.js)'],
+    [{ cacheComponents: true, cacheHandlers: { remote: 'own.js' } }, {}, '`cacheHandlers.remote` (own.js)'],
+    [
+      { experimental: { useCache: true, cacheHandlers: { default: 'own.js' } } },
+      {},
+      '`cacheHandlers.default` (own.js)',
+    ],
+    [undefined, {}, 'not undefined'],
+    [{}, { name: 'My Shop' }, 'not "My Shop"'],
+    [{}, { name: 'n'.repeat(54) }, '1 to 53'],
+    [{}, { useCache: 'yes' }, 'not yes'],
+    [{}, { localBytesMax: -1 }, 'not -1'],
+    [{}, { nodes: 'cache:7001' }, 'unknown option `nodes`'],
+  ]
+  for (const [config, options, message] of rows)
+    t.throws(() => withRinghold(config as object, options), { code: 'RINGHOLD_BAD_OPTION', message })
+})
+
+test('`next dev` keeps the cache of Next.js unless RINGHOLD_NODES is set', async (t) => {
+  t.intercept(process, 'env', { value: { __NEXT_DEV_SERVER: '1' } })
+  t.strictSame(withRinghold({ basePath: '/shop' }), { basePath: '/shop' })
+  process.env.RINGHOLD_NODES = 'http://127.0.0.1:7001'
+  t.equal(withRinghold<Config>({}).cacheHandler, cacheHandler)
+})
+
+test("a standalone server takes its build's name, unless its variable overrides that or it cannot connect", async (t) => {
+  const fleet = await createTestFleet({ nodes: 1 })
+  t.teardown(() => fleet.close())
+  await using client = await Ringhold.connect({ nodes: fleet.urls })
+  const cwd = mkdtempSync(join(tmpdir(), 'ringhold-next-'))
+  t.teardown(() => rmSync(cwd, { recursive: true }))
+  /** Stores data through the shipped handler in a new process, and returns that process's log. */
+  async function store(key: string, env: object): Promise<string> {
+    const code = `const { default: Pages } = await import(require('node:url').pathToFileURL(process.argv[1]))
+      await new Pages({ serverDistDir: 'out/server' }).set('${key}', { kind: 'FETCH' })`
+    const args = ['-e', `(async () => { ${code} })()`, cacheHandler]
+    return (await promisify(execFile)(process.execPath, args, { cwd, env: { ...env } })).stderr
+  }
+  const server = { RINGHOLD_NODES: fleet.urls.join(), __NEXT_PRIVATE_STANDALONE_CONFIG: '{"distDir":"./out"}' }
+  t.match(await store('unknown', server), /^Ringhold caches nothing.*lacks the options.*\n$/)
+  const { env } = withRinghold<{ env?: object }>({}, { name: 'shop' })
+  t.notMatch(await store('built', { ...env, NEXT_PHASE: 'phase-production-build' }), /RINGHOLD_NODES/)
+  const logs = await Promise.all([
+    store('built-name', server),
+    store('own-name', { ...server, RINGHOLD_NEXT_NAME: 'n'.repeat(53) }),
+    store('bad-name', { ...server, RINGHOLD_NEXT_NAME: 'Staging' }),
+    store('no-nodes', { ...server, RINGHOLD_NODES: '' }),
+  ])
+  t.match(logs, [
+    /^$/,
+    /^$/,
+    /^Ringhold.*RINGHOLD_NEXT_NAME.*"Staging".*\n$/,
+    /^Ringhold.*RINGHOLD_NODES is not set.*\n$/,
+  ])
+  const stored: Record<string, string[]> = {}
+  for (const name of ['pages', 'shop-pages', `${'n'.repeat(53)}-pages`])
+    for await (const key of client.cache(name).keys()) if (key !== 'clock:') stored[key] = [name]
+  t.strictSame(stored, { 'built-name': ['shop-pages'], 'own-name': [`${'n'.repeat(53)}-pages`] })
+})
