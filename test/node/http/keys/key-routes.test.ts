@@ -113,6 +113,29 @@ test('a timestamp given as a TTL is rejected with an explanation', async (t) => 
   }
 })
 
+test('an If-Match that fails because of a weak tag says so, for a read, a write and a batch', async (t) => {
+  const { app } = restApp(t)
+  const etag = String((await app.inject({ method: 'PUT', url, payload: 'a' })).headers.etag)
+  for (const [ifMatch, isWeak] of [
+    [`W/${etag}`, true],
+    [`"1", W/${etag}`, true],
+    ['W/"1"', true],
+    ['"1", W/"2"', false],
+    ['"1"', false],
+  ] as const) {
+    const headers = { 'if-match': ifMatch }
+    const commands = [{ type: 'delete', key: 'k', ifMatch }]
+    const batch = await app.inject({ method: 'POST', url: '/v1/caches/default/batch', payload: { commands } })
+    const problems = [batch.json().outcomes[0]]
+    for (const method of ['GET', 'PUT', 'DELETE'] as const)
+      problems.push((await app.inject({ method, url, headers })).json())
+    for (const problem of problems) {
+      t.match(problem, { status: 412, code: 'RINGHOLD_CONDITION_FAILED' })
+      t.equal(JSON.stringify(problem).includes('weak entity tag'), isWeak, ifMatch)
+    }
+  }
+})
+
 test('conditional reads follow RFC 9110 §13: strong If-Match, then weak If-None-Match', async (t) => {
   const { app } = restApp(t)
   const put = await app.inject({ method: 'PUT', url, payload: 'a' })

@@ -145,7 +145,7 @@ class BatchExecution {
       const isRead = isCollectionRead(command) || command.type === 'get'
       if (isRead) result = this.#admitRead(result)
       else if (isReadAndWrite(command) && isTooLarge(result)) result = await this.#executeAlone(command)
-      const outcome = this.#outcomeOf(result)
+      const outcome = this.#outcomeOf(result, 'ifMatch' in command ? command.ifMatch : undefined)
       if (outcome.status === 413 && !isRead && !isReadAndWrite(command)) this.#options.onOversizedWrite(command.key)
       outcomes.push(outcome)
     }
@@ -189,7 +189,7 @@ class BatchExecution {
     return { ...outcome, operation }
   }
 
-  #outcomeOf(result: Result): BatchOutcome {
+  #outcomeOf(result: Result, ifMatch: string | undefined): BatchOutcome {
     const { minCopies, problemOf } = this.#options
     if (result.type === 'error') return problemOf(result.error)
     if (result.operation !== undefined) {
@@ -200,7 +200,7 @@ class BatchExecution {
         return problemOf(error)
       }
     }
-    const status = resultOf(result, minCopies)
+    const status = resultOf(result, minCopies, ifMatch)
     if (status instanceof RingholdError) return problemOf(status)
     if (result.type === 'counted') return { status, ...metadataOf(result), ...countedOf(result) }
     if (result.type !== 'hit') return { status, ...metadataOf(result) }

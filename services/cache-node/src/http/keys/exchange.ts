@@ -29,6 +29,7 @@ import { quoted } from '../../net/validation-errors.ts'
 import type { CommandResult } from '../../replication/executor.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
+import { failsForWeakTag } from './preconditions.ts'
 
 /** The route pattern of a key. */
 export const keyUrl = '/v1/caches/:cache/keys/:key'
@@ -221,7 +222,7 @@ export function tagsFieldOf(packed: Uint8Array): string {
 }
 
 /** Maps a command's outcome to an HTTP status or an error. A write with fewer than `minCopies` copies is an error. */
-export function resultOf(outcome: Outcome, minCopies = 0): number | RingholdError {
+export function resultOf(outcome: Outcome, minCopies = 0, ifMatch?: string): number | RingholdError {
   const { copies } = outcome as Partial<Written>
   if (copies !== undefined && copies < minCopies) return tooFewCopies(copies, minCopies)
   switch (outcome.type) {
@@ -230,7 +231,7 @@ export function resultOf(outcome: Outcome, minCopies = 0): number | RingholdErro
     case 'absent':
       return keyNotFound()
     case 'condition-failed':
-      return conditionFailed(outcome.version)
+      return conditionFailed(outcome.version, ifMatch)
     case 'counted':
       return outcome.created ? 201 : 200
     default:
@@ -260,6 +261,12 @@ export function keyNotFound(reason?: MissReason): RingholdError {
 }
 
 /** Returns the error for a failed precondition, with the entry's current version if it exists. */
-export function conditionFailed(version: Version | undefined): RingholdError {
-  return new RingholdError('RINGHOLD_CONDITION_FAILED', { ...(version !== undefined && { version }) })
+export function conditionFailed(version: Version | undefined, ifMatch?: string): RingholdError {
+  if (version === undefined) return new RingholdError('RINGHOLD_CONDITION_FAILED')
+  if (ifMatch === undefined || !failsForWeakTag(ifMatch, version))
+    return new RingholdError('RINGHOLD_CONDITION_FAILED', { version })
+  return new RingholdError('RINGHOLD_CONDITION_FAILED', {
+    version,
+    detail: `If-Match is ${quoted(ifMatch)}, but a weak entity tag never matches there. A proxy that compresses replies adds the W/; send the tag without it`,
+  })
 }

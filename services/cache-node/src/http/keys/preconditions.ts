@@ -95,6 +95,13 @@ export function preconditionCheckOf(headers: ConditionHeaders): ((version: Versi
   }
 }
 
+/** Returns whether If-Match fails because it names the current version only in a weak tag, or has no other versions. */
+export function failsForWeakTag(ifMatch: string, version: Version): boolean {
+  const [strong, all] = [parseEtags(ifMatch, 'strong'), parseEtags(ifMatch, 'weak')]
+  if (!Array.isArray(strong) || !Array.isArray(all) || strong.includes(version)) return false
+  return all.includes(version) || (all.some(Number.isFinite) && !strong.some(Number.isFinite))
+}
+
 function etagsOf(headers: ConditionHeaders, name: keyof ConditionHeaders): '*' | Version[] | undefined {
   const text = headers[name]
   if (text === undefined) return undefined

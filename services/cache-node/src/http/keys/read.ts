@@ -284,7 +284,7 @@ export class KeyReads implements FastPath {
   ): void {
     const answer = preconditionCheckOf?.(hit.version)
     if (answer === 'failed') {
-      this.#sendProblem(response, conditionFailed(hit.version), headers)
+      this.#sendProblem(response, conditionFailed(hit.version, response.req.headers['if-match']), headers)
       return
     }
     headers.etag = etagOf(hit.version)

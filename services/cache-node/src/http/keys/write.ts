@@ -156,7 +156,7 @@ export class KeyWrites {
     if (ttlMs !== undefined) reply.header(headerNames.ttl, String(ttlMs))
     const minCopies = readOrWarn(reply, headerNames.minCopies, minCopiesOf)
     if (minCopies !== undefined && outcome.type === 'hit') warn(reply.raw, uncountedCopies)
-    const result = resultOf(outcome, minCopies)
+    const result = resultOf(outcome, minCopies, reply.request.headers['if-match'])
     if (result instanceof RingholdError) return sendProblem(reply, result, this.#options.self)
     reply.code(result)
     if (outcome.type !== 'hit') return reply.send(body)
