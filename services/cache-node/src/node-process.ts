@@ -9,10 +9,11 @@ import { exitCodeOf } from './config/start-failures.ts'
 import { isAuto } from './config/values.ts'
 import type { CacheNode } from './node.ts'
 import { longestLeaveMs } from './replication/rebalance/handover.ts'
+import { endLog } from './runtime/log-output.ts'
 import { onHangUp } from './runtime/terminal.ts'
 import { freeEarly } from './runtime/tuning/free.ts'
 import { isTestedNodeVersion, testedNodeVersions } from './runtime/tuning/v8-flags.ts'
-import { endLog, helpText, newLogger, newNode, oneLine } from './start-node.ts'
+import { helpText, newLogger, newNode, oneLine } from './start-node.ts'
 
 /**
  * How long a graceful shutdown may take in addition to the handover. It covers two announcements to peers (up to
@@ -58,8 +59,7 @@ export async function runNode(): Promise<CacheNode | undefined> {
       keepTicksFast()
       if (config.seeds.length > 0) freeEarly()
       const node = newNode(config, { onFatal: fail })
-      // Creating the node has read and validated all of its files.
-      if (process.argv.includes('--check')) process.exit(0)
+      if (process.argv.includes('--check')) await endCheck(node)
       stopWithProcess(node)
       await node.start()
       return node
@@ -86,8 +86,9 @@ function stopWithProcess(node: CacheNode): void {
   }
   const { close } = closeWithGrace({ delay: longestLeaveMs(node.config) + stopMsMax, skip }, async () => {
     isStopping = true
+    const begunAt = performance.now()
     await node.stop()
-    await endLog()
+    await endLog(performance.now() - begunAt)
     if (hasFailed) process.exit(1)
   })
   process.on('uncaughtException', (error) => {
@@ -97,6 +98,14 @@ function stopWithProcess(node: CacheNode): void {
     hasFailed = true
     close()
   })
+}
+
+/** Ends `--check` with the warnings about the node's files, all of which it has read and validated when it was created. */
+async function endCheck({ config, watchedFiles }: CacheNode): Promise<never> {
+  for (const files of Object.values(watchedFiles))
+    for (const warning of files?.warnings ?? []) newLogger(config).warn(warning)
+  await endLog()
+  process.exit(0)
 }
 
 /** Checks the watched files now, instead of at their next poll. */

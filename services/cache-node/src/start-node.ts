@@ -4,6 +4,7 @@ import { type Logger, pino } from 'pino'
 import { configWithin, type NodeConfig, variables } from './config/config.ts'
 import type { MembershipSettings } from './membership/settings.ts'
 import { CacheNode } from './node.ts'
+import { logOutput } from './runtime/log-output.ts'
 
 export interface StartNodeOptions {
   /** Called when the node can no longer be a member of its fleet. By default the error is only logged. */
@@ -11,29 +12,9 @@ export interface StartNodeOptions {
   readonly membershipSettings?: Partial<MembershipSettings>
 }
 
-/**
- * The log destination that all nodes of a process share. It is asynchronous, because the reader of stdout may be slow.
- */
-const output = pino.destination({ sync: false })
-let isBroken = false
-output.on('error', () => {
-  isBroken = true
-  // Disable the flush at exit. Otherwise pino would retry forever to write the remaining lines to the broken output.
-  output.flushSync = () => {}
-})
-
 /** Creates a node's logger, which writes JSON lines to stdout. */
 export function newLogger({ name, logLevel }: NodeConfig): Logger {
-  return pino({ level: logLevel, base: { node: name } }, output)
-}
-
-/** Flushes and closes the log. Resolves when all lines are written or the output has failed. Do not log afterwards. */
-export function endLog(): Promise<void> {
-  return new Promise((resolve) => {
-    if (isBroken) return resolve()
-    output.once('close', resolve).once('error', () => resolve())
-    output.end()
-  })
+  return pino({ level: logLevel, base: { node: name } }, logOutput)
 }
 
 /** Creates a node without starting it. Settings that `config` omits or leaves undefined take their defaults. */

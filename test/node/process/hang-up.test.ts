@@ -1,7 +1,9 @@
 import { spawn } from 'node:child_process'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { join } from 'node:path'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { hangUpWithinMs } from '#node/runtime/terminal.js'
 import { startProcess } from '#support/node-process.js'
 import { until } from '#support/until.js'
 import { type Test, test } from '#tap'
@@ -18,10 +20,10 @@ const withoutTimer = `data:text/javascript,
  * Starts a node in a real terminal, which util-linux's `script` provides. None of its standard streams leads there.
  * `launch` makes a shell command out of the node's.
  */
-async function startInTerminal(t: Test, launch: (command: string) => string) {
+async function startInTerminal(t: Test, launch: (command: string) => string, program = main) {
   const file = join(t.testdir({ log: '' }), 'log')
   const command = launch(`"$NODE" "$MAIN" </dev/null >>"$LOG" 2>&1`)
-  const env = { PATH: process.env.PATH, NODE: process.execPath, MAIN: main, LOG: file }
+  const env = { PATH: process.env.PATH, NODE: process.execPath, MAIN: program, LOG: file }
   const terminal = spawn('script', ['--quiet', '--command', command, '/dev/null'], {
     env: { ...env, RINGHOLD_PORT: '0', RINGHOLD_PEER_PORT: '0' },
   })
@@ -75,4 +77,25 @@ test('a node stops if its terminal closes just after the only SIGHUP', async (t)
   node.close()
   await node.stopped()
   t.match(node.log(), /"msg":"stopped"/)
+})
+
+test('a SIGHUP long after the terminal has closed is no hang-up', async (t) => {
+  // Each reading of this program's clock is later than the last by more than the limit.
+  const program = join(mkdtempSync(join(tmpdir(), 'ringhold-hang-up-')), 'program.mjs')
+  t.teardown(() => rmSync(dirname(program), { recursive: true }))
+  writeFileSync(
+    program,
+    `import { onHangUp } from '${import.meta.resolve('#node/runtime/terminal.js')}'
+    let now = 0
+    performance.now = () => { console.log('clock'); return (now += ${hangUpWithinMs + 1}) }
+    onHangUp(() => console.log('hang-up'))
+    process.on('SIGHUP', () => console.log('checking the watched files'))
+    setInterval(() => {}, 1000)
+    console.log('"msg":"ready"')`,
+  )
+  const node = await startInTerminal(t, (command) => `set -m; ${command} & echo $!; wait`, program)
+  node.close()
+  await until(() => node.log().includes('clock'), 'the program notices that its terminal is gone')
+  await node.hangUp()
+  t.notMatch(node.log(), /hang-up/)
 })

@@ -9,7 +9,7 @@ import { closeSync, constants, openSync } from 'node:fs'
 import { isatty } from 'node:tty'
 
 /** The longest time between a SIGHUP and the loss of the terminal for which the two count as one event. */
-const hangUpWithinMs = 5_000
+export const hangUpWithinMs = 5_000
 const terminalPollMs = 1_000
 
 /** Calls `listener` once, when the process has received SIGHUP because its terminal has closed. */
