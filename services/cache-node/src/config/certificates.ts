@@ -66,7 +66,7 @@ export class Certificates {
     const maySalvage = given !== undefined && (this.#facts === undefined || given.text === this.#damagedCa)
     const salvaged = maySalvage ? salvagedCa(cert, given) : undefined
     const ca = salvaged?.ca ?? given
-    const facts = checkTlsFiles({ cert, key, ca })
+    const facts = checkTlsFiles({ cert, key, ca }, this.#wallMs())
     // A certificate outside its validity period never replaces a valid one. The files are tried again at every poll, so
     // a certificate that was issued by a machine with a faster clock takes over as soon as it becomes valid.
     const problem = this.#validityProblemOf(facts)

@@ -97,7 +97,7 @@ export const variables = Type.Object({
   RINGHOLD_TLS_CA: Type.Optional(
     Type.String({
       description:
-        'Path of the CA certificate (PEM). Other nodes must present a certificate signed by this CA (default: none)',
+        'Path of the root CA certificate (PEM). Other nodes must present a certificate whose chain ends in this CA (default: none)',
     }),
   ),
   RINGHOLD_TLS_MUTUAL: Type.Enum(['0', '1'], {

@@ -4,6 +4,7 @@
  * type than the certificate's.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
+import { caProblemOf } from '@ringhold/sdk/lane'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { allowsUsage } from '../peers/peer-certificate.ts'
 
@@ -31,7 +32,7 @@ export interface TlsFileInfo {
 }
 
 /** Throws RINGHOLD_BAD_CONFIG, naming the file and its problem, if a node cannot serve TLS with the files. */
-export function checkTlsFiles({ cert, key, ca }: TlsFiles): TlsFileInfo {
+export function checkTlsFiles({ cert, key, ca }: TlsFiles, nowMs: number): TlsFileInfo {
   const chain = certificatesOf(cert)
   const [own] = chain
   checkPair(cert, key)
@@ -47,10 +48,14 @@ export function checkTlsFiles({ cert, key, ca }: TlsFiles): TlsFileInfo {
     ...(issuers.length === 0 ? [`is not signed by a CA in ${nameOf(ca)}`] : []),
     ...(allowsUsage(own.keyUsage, 'client') ? [] : ['does not allow client authentication']),
   ]
+  const caProblem = caProblemOf(ca.text, nowMs, cert.text)
   return {
     ...validity,
     caValidToMs: issuers.length === 0 ? undefined : Math.max(...issuers.map(({ validTo }) => Date.parse(validTo))),
-    warnings: problems.map((problem) => `${nameOf(cert)} ${problem}, so other nodes with this CA file will refuse it`),
+    warnings: [
+      ...problems.map((problem) => `${nameOf(cert)} ${problem}, so other nodes with this CA file will refuse it`),
+      ...(caProblem === undefined ? [] : [`${nameOf(ca)} ${caProblem}`]),
+    ],
   }
 }
 
