@@ -47,6 +47,8 @@ export type FindingCode =
   | 'incomplete-handover'
   | 'broken-link'
   | 'seeds-lost'
+  | 'handshake-failed'
+  | 'machine-memory'
   | 'file-rejected'
   | NodeNotice['code']
 

@@ -62,9 +62,16 @@ export interface NodeStats extends NoticeCounts {
   /** The node's Ringhold version. Older nodes do not report it. */
   readonly release?: string
   /** Absent up to version 0.5.0, like `rejectedFiles` and the optional fields of `gossip` and `copies`. */
-  readonly placement?: { readonly machine?: string }
+  readonly placement?: {
+    readonly machine?: string
+    /** The machine's physical memory. Absent up to version 0.8.0, like `bootId`, which only Linux has. */
+    readonly machineBytes?: number
+    readonly bootId?: string
+  }
   /** The kinds of file whose changed contents the node cannot use. */
   readonly rejectedFiles?: readonly string[]
+  /** The seeds and former members with which handshakes keep failing. Absent up to version 0.8.0. */
+  readonly failedHandshakes?: readonly { readonly url: string; readonly reason: string }[]
   readonly gossip?: {
     readonly stretch: number
     readonly brokenLinks?: readonly BrokenLink[]

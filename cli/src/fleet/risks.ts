@@ -5,6 +5,7 @@ import { bytesText, listText, percentText, plural } from '../output/format.ts'
 import { printable } from '../output/terminal.ts'
 import { brokenLinksOf, linkFindings } from './broken-links.ts'
 import { type Finding, type FindingCode, notice } from './finding.ts'
+import { machineMemoryFindings } from './machine-memory.ts'
 import type { NodeStats } from './node-api.ts'
 import { type DomainFailure, domains, type PlacedNode, type Survival, sumOver } from './survival.ts'
 
@@ -44,6 +45,8 @@ export function risksOf(survival: Survival, stats: StatsByNode): Finding[] {
     ...incompleteHandovers(stats),
     ...rejectedFiles(stats),
     ...lostSeeds(stats),
+    ...failedHandshakes(stats),
+    ...machineMemoryFindings(stats.values()),
     ...losses(survival),
     ...spareMemory(survival),
     ...weights(survival),
@@ -53,6 +56,8 @@ export function risksOf(survival: Survival, stats: StatsByNode): Finding[] {
 
 /** Returns whether a risk needs a cure. A full cache is normal, and so is any layout of a local fleet. */
 export function isSerious({ code }: Finding, stats: StatsByNode): boolean {
+  // A fleet that has formed may only have an outdated seed, whose address another fleet now uses.
+  if (code === 'handshake-failed') return stats.size === 1
   return faultCodes.includes(code) || (layoutCodes.includes(code) && !isLocalFleet(stats))
 }
 
@@ -191,6 +196,17 @@ function lostSeeds(stats: StatsByNode): Finding[] {
   const cure = 'Start a seed again, or put current members into RINGHOLD_SEEDS and restart these nodes one at a time.'
   const exception = isLocalFleet(stats) ? ' A fleet of `ringhold up` needs neither, because it chooses its seeds.' : ''
   return [notice('seeds-lost', nodes, printable(text), cure + exception)]
+}
+
+function failedHandshakes(stats: StatsByNode): Finding[] {
+  const nodes = [...stats].filter(([, each]) => each.failedHandshakes?.length).map(([name]) => name)
+  if (nodes.length === 0) return []
+  const failures = [...stats.values()].flatMap((each) => each.failedHandshakes ?? [])
+  const urls = new Set(failures.map(({ url }) => url))
+  const text = `${listText(nodes)} cannot complete a handshake with ${[...urls].join(', ')}, so the nodes there may form a separate fleet: ${failures[0]?.reason}`
+  const advice =
+    'Give all nodes the same secret and valid certificates, and put the root CA into RINGHOLD_TLS_CA. If another fleet now has that address, remove it from RINGHOLD_SEEDS.'
+  return [notice('handshake-failed', nodes, printable(text), advice)]
 }
 
 function rejectedFiles(stats: StatsByNode): Finding[] {

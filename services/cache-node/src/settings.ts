@@ -18,6 +18,7 @@ export {
 } from './config/values.ts'
 export { variableWarnings } from './config/variable-warnings.ts'
 export { longWaitMs } from './memory/account.ts'
+export { containerBytesFor, memoryBytesFor } from './memory/sizes.ts'
 export { type NoticeName, noticeNames, operationNotices } from './operations/notices.ts'
 export { leaveMsMax } from './replication/rebalance/handover.ts'
 export { setV8Flag } from './runtime/tuning/v8-flags.ts'

@@ -1,11 +1,13 @@
 /** Builds the data for a node's topology, statistics, metrics, explain and health endpoints. */
 import { readFileSync } from 'node:fs'
+import { totalmem } from 'node:os'
 import { performance } from 'node:perf_hooks'
 import type { Member, View } from '@ringhold/sdk/membership'
 import { collectionTypeOf, selfChecks, type Topology } from '@ringhold/sdk/protocol'
 import { hash32, type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Caches } from './config/caches.ts'
 import type { NodeConfig } from './config/config.ts'
+import { bootId } from './config/machine.ts'
 import type { Explanation } from './http/admin/explain-route.ts'
 import type { ProcessMetrics } from './http/admin/metrics-route.ts'
 import { listedMax, type NodeStats } from './http/admin/stats-route.ts'
@@ -20,6 +22,7 @@ import type { OversizedWrites } from './observability/oversized-writes.ts'
 import type { RespStats } from './observability/resp-stats.ts'
 import type { NoticeCounts } from './operations/notices.ts'
 import { groupType } from './operations/types/values.ts'
+import type { FailedHandshake, FailedHandshakes } from './peers/failed-handshakes.ts'
 import type { PubSub } from './pubsub/pubsub.ts'
 import type { Counters } from './replication/commands/local-execution.ts'
 import { ttlMsLeft } from './replication/hit-sink.ts'
@@ -54,6 +57,8 @@ export interface StatsSource extends StoreSource {
   readonly samples: CommandSamples
   readonly replication: ReplicationStatus
   readonly gossip: NodeStats['gossip']
+  readonly gossiper?: { readonly failedHandshakes: FailedHandshakes } | undefined
+  readonly view: View
   readonly streams: number
   readonly unsentBytes: number
   readonly accounts: Accounts
@@ -79,6 +84,8 @@ export interface ReadinessSource {
 const { version: release } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8')) as {
   version: string
 }
+
+const ownBootId = bootId()
 
 /** Returns the fleet's topology as this node sees it. */
 export function topologyOf({ config, ring, view, fleetIds, writeOffs }: FleetSource): Topology {
@@ -139,6 +146,7 @@ export function statsOf(node: StatsSource, cache?: string, after?: string): Node
     ),
     ...(node.cachesFile && { cachesFile: node.cachesFile.status }),
     rejectedFiles: Object.entries(node.watchedFiles).flatMap(([kind, files]) => (files?.isRejected ? kind : [])),
+    failedHandshakes: failedHandshakesOf(node, now),
     cacheCount: caches.size,
     tokens: tokens.held + tokens.provisional,
     copies,
@@ -163,6 +171,13 @@ export function statsOf(node: StatsSource, cache?: string, after?: string): Node
   }
 }
 
+/** Leaves out the live members, which `gossip.brokenLinks` reports. */
+function failedHandshakesOf({ gossiper, view, self }: StatsSource, now: number): FailedHandshake[] {
+  const peers = [...view.values()].filter(({ name }) => name !== self?.name)
+  const live = peers.filter(({ status }) => status !== 'dead' && status !== 'left').map(({ urls }) => urls.peer)
+  return (gossiper?.failedHandshakes.list(now) ?? []).filter(({ url }) => !live.includes(url))
+}
+
 function placementOf({ config, ring, machine, self }: StatsSource): NodeStats['placement'] {
   const { members, table, ownersPerToken } = ring
   const zone = self?.zone ?? config.zone
@@ -174,7 +189,14 @@ function placementOf({ config, ring, machine, self }: StatsSource): NodeStats['p
     while (rank < ownersPerToken && members[table[at + rank] as number]?.zone === zone) rank++
     if (rank === ownersPerToken) singleZoneTokens++
   }
-  return { ...(machine !== undefined && { machine }), zone, replicationFactor: config.copies, singleZoneTokens }
+  return {
+    ...(machine !== undefined && { machine }),
+    ...(ownBootId !== undefined && { bootId: ownBootId }),
+    machineBytes: totalmem(),
+    zone,
+    replicationFactor: config.copies,
+    singleZoneTokens,
+  }
 }
 
 /** Adds empty statistics for caches that are configured but hold no entries. */

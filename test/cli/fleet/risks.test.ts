@@ -101,6 +101,62 @@ test('an even, full or local fleet passes a strict check', async (t) => {
   }
 })
 
+test('a failed handshake with a seed is reported, and fails a strict check of a node that is alone', async (t) => {
+  const rejected = { failedHandshakes: [{ url: 'https://c:7101', reason: 'UNABLE_TO_GET_ISSUER_CERT' }] }
+  for (const [machines, level] of [
+    ['a', 'problem'],
+    ['ab', 'notice'],
+  ] as const) {
+    const fleet = fleetOf(on(machines, rejected))
+    t.notOk(diagnose(fleet).some(isProblem))
+    t.match(
+      strictFindings(diagnose(fleet), fleet).find(({ code }) => code === 'handshake-failed'),
+      { level, text: /https:\/\/c:7101.*UNABLE_TO_GET_ISSUER_CERT/, advice: /RINGHOLD_TLS_CA/ },
+    )
+  }
+})
+
+test('nodes that may together use more memory than their machine has are a notice, also in a strict check', async (t) => {
+  const MiB = 2 ** 20
+  const node = (memoryMiB: number, machine?: string, bootId?: string): Row => ({
+    machine,
+    bootId,
+    machineBytes: 2_048 * MiB,
+    memoryBytesMax: memoryMiB * MiB,
+  })
+  const times = (count: number, row: Row): Row[] => Array(count).fill(row)
+  const rows: [title: string, Row[], reported: string[]][] = [
+    ['just above the formula', times(2, node(696, 'a', 'x')), ['n1,n2']],
+    ['just below the formula', times(2, node(695, 'a', 'x')), []],
+    ['one node', [node(1_600, 'a', 'x')], ['n1']],
+    ['two machines', [...times(2, node(700, 'a', 'x')), ...times(2, node(700, 'b', 'y'))], ['n1,n2', 'n3,n4']],
+    ['hosts that share a name', [node(700, 'a', 'x'), node(700, 'a', 'y')], []],
+    ['clones that share a boot ID', [node(700, 'a', 'x'), node(700, 'b', 'x')], []],
+    ['containers of one host', times(2, node(700, undefined, 'x')), ['n1,n2']],
+    ['a system without boot IDs', times(2, node(700, 'a')), ['n1,n2']],
+    ['unknown machines', times(2, node(700)), []],
+    ['older nodes', times(2, { machine: 'a', memoryBytesMax: 700 * MiB }), []],
+    ['the default local fleet', times(5, node(256, 'localhost', 'x')), []],
+    ['the defaults of Compose', times(5, node(250, undefined, 'x')), []],
+    ['a local fleet with more memory', times(5, node(257, 'localhost', 'x')), ['n1,n2,n3,n4,n5']],
+    ['a local fleet with more nodes', times(6, node(256, 'localhost', 'x')), ['n1,n2,n3,n4,n5,n6']],
+    ['default nodes on a named machine', times(4, node(256, 'a', 'x')), ['n1,n2,n3,n4']],
+  ]
+  for (const [title, nodes, reported] of rows) {
+    const fleet = fleetOf(nodes)
+    const found = strictFindings(diagnose(fleet), fleet).filter(({ code }) => code === 'machine-memory')
+    t.strictSame(
+      found.map(({ level, nodes }) => `${level} ${nodes}`),
+      reported.map((names) => `notice ${names}`),
+      title,
+    )
+  }
+  t.match(
+    diagnose(fleetOf(times(2, node(1_024, 'a', 'x')))).find(({ code }) => code === 'machine-memory'),
+    { text: /machine a has 2\.00 GiB .* n1 and n2 may use 2\.74 GiB/, advice: /RINGHOLD_MEMORY .* 667MiB/ },
+  )
+})
+
 test('the prediction counts entries that lack their replica, and promises nothing for an unknown machine', async (t) => {
   const { survey, stats } = fleetOf([
     { machine: 'a', zone: 'x', copies: { underReplicatedEntries: 50 } },

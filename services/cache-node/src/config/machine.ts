@@ -33,6 +33,15 @@ export async function machineOf(
   }
 }
 
+/** Returns the ID of the running Linux kernel, which its containers share, or undefined if there is none to read. */
+export function bootId(): string | undefined {
+  try {
+    return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim() || undefined
+  } catch {
+    return undefined
+  }
+}
+
 /** Returns the zone of a node without RINGHOLD_ZONE. A fleet on localhost needs none. */
 export function defaultZoneOf(machine: string | undefined): string {
   return machine === undefined || isLocalHost(machine) ? '' : machine

@@ -17,6 +17,7 @@ import { addressesOf } from '../net/reachability.ts'
 import type { EffectOnReplication } from '../node-core.ts'
 import type { NodeClock } from '../runtime/node-clock.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
+import { FailedHandshakes } from './failed-handshakes.ts'
 import { GossipLinks } from './gossip-links.ts'
 import type { GossipProtocol, Traffic } from './gossip-protocol.ts'
 import type { Keyring } from './keyring.ts'
@@ -63,6 +64,7 @@ const linkTickMs = 1_000
 const connectTimeoutMs = 4_000
 
 export class Gossiper {
+  readonly failedHandshakes = new FailedHandshakes()
   readonly #options: GossiperOptions
   readonly #links: GossipLinks
   /** The requests that announce this node's leave, by id, each with a callback to run when it completes. */
@@ -194,6 +196,7 @@ export class Gossiper {
   /** Completes a request. If a seed rejected this node during its search, it first finds out whether the seed is ready. */
   #onResult(id: number, result: ExchangeResult, peerUrl: string): void {
     const { membership, clock } = this.#options
+    this.failedHandshakes.record(peerUrl, result, clock.now())
     if (result.type !== 'failed' || !result.refusal || membership.readiness(clock.now()) !== 'joining')
       return void this.#onCompleted(id, result)
     void withReadiness(result.refusal, peerUrl).then((refusal) => {

@@ -156,6 +156,8 @@ const NodeStats = Type.Object({
   ring: Type.String({ description: 'Checksum of the ring.' }),
   placement: Type.Object({
     machine: Type.Optional(Type.String({ description: 'Absent if the node does not know its machine.' })),
+    bootId: Type.Optional(Type.String({ description: "On Linux, the kernel's boot ID, which its containers share." })),
+    machineBytes: count("The machine's physical memory."),
     zone: Type.String(),
     replicationFactor: Count,
     singleZoneTokens: count('Ring tokens that this node coordinates and whose owners are all in its zone.'),
@@ -180,6 +182,9 @@ const NodeStats = Type.Object({
   ),
   rejectedFiles: Type.Array(Type.String(), {
     description: 'The kinds of file (tls, tokens, secret, caches) whose changed contents the node cannot use.',
+  }),
+  failedHandshakes: Type.Array(Type.Object({ url: Type.String(), reason: Type.String() }), {
+    description: 'The seeds and former members with which handshakes keep failing.',
   }),
   tokens: count('Number of ring tokens that this node coordinates.'),
   streams: count('Open binary protocol connections from clients and peers.'),
