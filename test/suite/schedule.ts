@@ -60,6 +60,7 @@ export const schedule: Schedule = {
       'long/locks',
       'long/messages',
       'long/one-address',
+      'long/renewal',
       'long/secret',
     ],
     rollouts: ['long/resize', 'long/seeds'],
