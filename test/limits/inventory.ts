@@ -389,6 +389,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'only the requests that exceed the send queue limit fail': ['memory/sizes#queueBytesMax'],
     'the connection is closed when a peer that owes replies goes silent': ['peers/peer-link#silentTicksMax'],
   },
+  'node/process/unread-log': {
+    'a process exits with its own code although its log is not read': ['runtime/log-output#logStallMsMax'],
+  },
   'node/peers/mac': {
     'an invalid segment length is rejected before a buffer is allocated for it': ['peers/mac#segmentBytesMax'],
   },
