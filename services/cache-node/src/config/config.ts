@@ -216,6 +216,7 @@ const defaults = Object.fromEntries(
 /** Variables that belong to other Ringhold programs. The node ignores them instead of rejecting them as unknown. */
 const otherProgramsVariables = new Set([
   'RINGHOLD_ADDRESS_MAP',
+  'RINGHOLD_NEXT_NAME',
   'RINGHOLD_NODES',
   'RINGHOLD_STATE_DIR',
   'RINGHOLD_TOKEN',
