@@ -7,7 +7,8 @@ import { caProblemOf } from './ca-file.ts'
 import type { TlsOptions } from './upgrade.ts'
 
 /** TLS options, or a function that returns the current ones. */
-export type Tls = TlsOptions | (() => TlsOptions | Promise<TlsOptions>)
+// The absent fields let a program read `options.tls?.ca`, as it could when the option was always an object.
+export type Tls = TlsOptions | ((() => TlsOptions | Promise<TlsOptions>) & { [Name in keyof TlsOptions]?: never })
 
 /**
  * The option as connections use it. Its function settles within the connect timeout, and resolves only with usable options. It
