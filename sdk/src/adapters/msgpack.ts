@@ -3,16 +3,19 @@
  *
  *      const client = await Ringhold.connect({ nodes, codec: msgpack })
  *
- * It preserves Date, Map, Set, BigInt and bytes. The output is standard MessagePack that any language can read, with
- * three extension types:
+ * It preserves Date, Map, Set, BigInt and typed arrays. The output is standard MessagePack that any language can read.
+ * A Uint8Array or Buffer is binary data, and there are four extension types:
  *
- *       1    BigInt    its digits, as a string
- *       2    Map       an array of pairs
- *       3    Set       an array
+ *       1    BigInt               its digits, as a string
+ *       2    Map                  an array of pairs
+ *       3    Set                  an array
+ *       4    other typed arrays   one byte for the kind (see `typedArrayKinds`), and the elements in little-endian order
  */
-import { Decoder, Encoder, ExtensionCodec } from '@msgpack/msgpack'
+import { Buffer } from 'node:buffer'
+import { Decoder, Encoder, ExtData, ExtensionCodec } from '@msgpack/msgpack'
 import { type Codec, msgpackType } from '../codecs/codec.ts'
 import { badValue, type Format, serializableOf } from '../codecs/json.ts'
+import { kindOf, littleEndianOf, typedArrayKinds, typedArrayOf } from '../codecs/typed-arrays.ts'
 
 const extensionCodec = new ExtensionCodec()
 const encoder = new Encoder({ extensionCodec })
@@ -53,12 +56,26 @@ extend(
   (members: unknown[]) => new Set(members),
 )
 
+const typedArrayType = 4
+extensionCodec.register({
+  type: typedArrayType,
+  // `format` has already converted the arrays.
+  encode: () => null,
+  decode: (bytes) => typedArrayOf(typedArrayKinds[bytes[0] as number], bytes.subarray(1)),
+})
+
 const format: Format = {
   keepsBytes: true,
   bigint: (value) => value,
   // MessagePack has no invalid date, so it becomes null, as in JSON. A valid date is copied, because the encoder does
   // not recognize a Date from another realm, such as a `vm` context.
   date: (value) => (Number.isNaN(value.getTime()) ? null : new Date(value)),
+  typedArray(value) {
+    const kind = kindOf(value)
+    if (kind === 'Uint8Array') return value
+    const position = Uint8Array.of(typedArrayKinds.indexOf(kind))
+    return new ExtData(typedArrayType, Buffer.concat([position, littleEndianOf(value)]))
+  },
   map: (pairs) => new Map(pairs),
   set: (members) => new Set(members),
   object(fields) {

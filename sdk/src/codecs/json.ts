@@ -5,9 +5,11 @@
  * on what to store instead. Nested values follow the normal JSON rules, except that promises and collections such as
  * Map and Set are rejected too, because {} is never what the caller meant.
  */
+import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
 import { isWellFormed, RingholdError } from '../protocol/index.ts'
 import type { Codec } from './codec.ts'
+import { kindOf, littleEndianOf, type TypedArray, typedArrayKinds, typedArrayOf } from './typed-arrays.ts'
 
 /** Serializes a value as JSON. Throws RINGHOLD_BAD_VALUE if that is impossible or would lose the value's content. */
 export function jsonOf(value: unknown): string {
@@ -63,7 +65,8 @@ function lossOf(value: unknown): string | undefined {
   if (value === null || Array.isArray(value)) return undefined
   if (isAwaitable(value)) return unawaited
   if (ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value)) {
-    return `${nameOf(value)} cannot be serialized as JSON: store its bytes as a Uint8Array`
+    const cure = types.isTypedArray(value) ? 'use the typedJson or msgpack codec, or store' : 'store'
+    return `${nameOf(value)} cannot be serialized as JSON: ${cure} its bytes as a Uint8Array`
   }
   if (typeof (value as Methods).toJSON === 'function') return undefined
   if (types.isMap(value) || types.isSet(value)) return collectionLoss(value)
@@ -134,6 +137,7 @@ export interface Format {
   readonly keepsBytes: boolean
   readonly bigint: (value: bigint) => unknown
   readonly date: (value: Date) => unknown
+  readonly typedArray: (value: TypedArray) => unknown
   /** `map`, `set` and `object` receive contents that have already been converted. */
   readonly map: (pairs: [unknown, unknown][]) => unknown
   readonly set: (members: unknown[]) => unknown
@@ -165,8 +169,11 @@ function convert(member: unknown, name: string, format: Format): unknown {
   if (types.isMap(value)) return format.map(Array.from(value, ([key, item]) => [each(key, 0), each(item, 1)]))
   if (types.isSet(value)) return format.set(Array.from(value, each))
   if (types.isBoxedPrimitive(value)) return convert(value.valueOf(), name, format)
-  if (format.keepsBytes && ArrayBuffer.isView(value)) return value
-  const loss = hiddenContentOf(value, name === '')
+  if (ArrayBuffer.isView(value)) {
+    if (types.isTypedArray(value)) return format.typedArray(value)
+    if (format.keepsBytes) return value
+  }
+  const loss = hiddenContentOf(value)
   if (loss !== undefined) throw badValue(name === '' ? loss : `in \`${name}\`: ${loss}`)
   const fields = Object.entries(value).map(([key, field]) => [key, convert(field, key, format)] as const)
   return format.object(Object.fromEntries(fields.filter(([, field]) => field !== undefined)))
@@ -184,10 +191,9 @@ function jsonFormOf(value: unknown, name: string, { keepsBytes }: Format): unkno
 }
 
 /** Returns an error message if an object's content is not in its enumerable fields, or undefined otherwise. */
-function hiddenContentOf(value: object, isTopLevel: boolean): string | undefined {
+function hiddenContentOf(value: object): string | undefined {
   if (isAwaitable(value)) return unawaited
   if (isPlain(value)) return undefined
-  if (types.isTypedArray(value)) return isTopLevel ? lossOf(value) : undefined
   if (value instanceof Error || types.isNativeError(value)) return contentLoss(value)
   if (Object.keys(value).length > 0) return undefined
   // An object without enumerable fields is accepted if it is an instance of an application class, which may really be
@@ -201,11 +207,12 @@ function contentLoss(value: object): string {
 }
 
 /**
- * A codec that preserves Date, Map, Set and BigInt anywhere in a value. Every client can read its output, even without
- * this codec. Each of those types is stored as a JSON object with a single property:
+ * A codec that preserves Date, Map, Set, BigInt and typed arrays anywhere in a value. Every client can read its output,
+ * even without this codec. Each of those types is stored as a JSON object with a single property:
  *
  *       Date      { "$date": "2026-01-31T12:00:00.000Z" }       BigInt    { "$bigint": "12" }
  *       Map       { "$map": [["a", 1], ["b", 2]] }              Set       { "$set": [1, 2] }
+ *       a typed array, as little-endian bytes in Base64         { "$Float32Array": "AAAAPw==" }
  *
  * An object that looks like one of these is wrapped: `{ "$object": { "$date": 5 } }`. Everything else is plain JSON, so
  * any JSON parser can read it.
@@ -223,14 +230,13 @@ const typedFormat: Format = {
   bigint: (value) => ({ $bigint: String(value) }),
   // An invalid date becomes null, as in plain JSON.
   date: (value) => ({ $date: Number.isNaN(value.getTime()) ? null : new Date(value).toISOString() }),
+  typedArray: (value) => ({ [`$${kindOf(value)}`]: littleEndianOf(value).toString('base64') }),
   map: (pairs) => ({ $map: pairs }),
   set: (members) => ({ $set: members }),
   object: (fields) => (typeTagOf(fields) === undefined ? fields : { $object: fields }),
 }
 
-/**
- * Restores Date, Map, Set and BigInt in freshly parsed JSON. The value is not shared yet, so it is modified in place.
- */
+/** Restores the tagged types in freshly parsed JSON. The value is not shared yet, so it is modified in place. */
 function fromTyped(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   const fields = value as Record<string, unknown>
@@ -250,6 +256,12 @@ const readers: Readonly<Record<string, (content: unknown) => unknown>> = {
   $map: (pairs) => new Map(withMembers(pairs as Record<string, unknown>) as [unknown, unknown][]),
   $set: (members) => new Set(withMembers(members as Record<string, unknown>) as unknown[]),
   $object: (fields) => withMembers(fields as Record<string, unknown>),
+  ...Object.fromEntries(
+    typedArrayKinds.map((kind) => [
+      `$${kind}`,
+      (text: unknown) => typedArrayOf(kind, Buffer.from(text as string, 'base64')),
+    ]),
+  ),
 }
 
 /** Returns the name of an object's only property, if that name starts with `$`. */
