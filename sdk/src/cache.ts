@@ -132,7 +132,7 @@ export class Cache<Value = unknown> {
     this.#engine = engine
     this.#settings = cacheSettingsOf(options, engine.settings)
     const { ttlMs, codec } = this.#settings
-    this.#target = { cache: name, limits: engine.limits, ttlMs, codec }
+    this.#target = { cache: name, limits: engine.limits, ttlMs, codec, events: engine.events }
     const hasSchema = options.schema !== undefined
     const decoders = decodersFor({ codec, hasSchema }, (error) => engine.events.report(error))
     const validator = hasSchema ? new Validator(engine, options.schema, this.#settings) : undefined

@@ -5,6 +5,7 @@
 
 import type { CallOptions } from './call-options.ts'
 import { type Codec, encode } from './codecs/codec.ts'
+import type { ValueWarner } from './codecs/members.ts'
 import { badOption } from './protocol/bad-option.ts'
 import {
   type Ack,
@@ -134,6 +135,8 @@ export interface Target {
   /** The TTL for writes that do not specify one, or undefined for no expiry. */
   readonly ttlMs: number | undefined
   readonly codec: Codec | undefined
+  /** Gets the warnings about the values that are encoded. */
+  readonly events?: ValueWarner
 }
 
 /**
@@ -166,11 +169,11 @@ export function getWithTagsCommand({ cache, limits }: Target, key: unknown): Get
 }
 
 export function setCommand(target: Target, key: unknown, value: unknown, options: SetOptions): CountedSet {
-  const { cache, limits, codec } = target
+  const { cache, limits, codec, events } = target
   const { ttlMs = target.ttlMs } = options
   if (options.ttlMs !== undefined) checkTtlMs(options.ttlMs, Date.now)
   const condition = conditionOf(options)
-  const { value: stored, contentType } = encode(value, { contentType: options.contentType, limits, codec })
+  const { value: stored, contentType } = encode(value, { contentType: options.contentType, limits, codec, events })
   const command: CountedSet = {
     type: 'set',
     cache,

@@ -34,7 +34,9 @@ import {
   utf8BytesPerUnit,
   utf8Length,
 } from '../protocol/index.ts'
-import { badValue, checkAwaited, jsonOf, typedJson } from './json.ts'
+import { badValue, checkAwaited, jsonOf, typedJson, unread } from './json.ts'
+import { type ValueWarner, warnOfNestedStreams } from './members.ts'
+import { isShell, isStream } from './streams.ts'
 
 export const jsonType = 'application/json'
 export const msgpackType = 'application/msgpack'
@@ -81,25 +83,31 @@ export interface Codec {
 }
 
 /**
- * The options of `encode`: a content type that overrides the default, a codec that replaces JSON, and the size limits.
+ * The options of `encode`: a content type that overrides the default, a codec that replaces JSON, the size limits,
+ * and the receiver of warnings about members that lose their content.
  */
 export interface EncodeOptions {
   readonly contentType?: string | undefined
   readonly codec?: Codec | undefined
   readonly limits?: Limits | undefined
+  readonly events?: ValueWarner | undefined
 }
 
 /**
  * Converts a value to its stored form, without copying byte arrays. Throws RINGHOLD_BAD_VALUE if the value cannot be
  * serialized, RINGHOLD_VALUE_TOO_LARGE if it is too large, and RINGHOLD_BAD_CONTENT for an invalid content type.
  */
-export function encode(value: unknown, { contentType, codec, limits = defaultLimits }: EncodeOptions = {}): Encoded {
+export function encode(
+  value: unknown,
+  { contentType, codec, limits = defaultLimits, events }: EncodeOptions = {},
+): Encoded {
   if (contentType !== undefined) checkContentType(contentType, limits)
   const collection = collectionTypeOf(contentType)
   if (collection !== undefined && !ArrayBuffer.isView(value))
     return encode(storedCollectionOf(collection, value), { contentType, limits })
   // An explicit content type bypasses the codec, because the caller wants a format that other clients can read.
-  const encoded = codec && !contentType && isForCodec(value) ? encodedBy(codec, value) : encodedOf(value, limits)
+  const encoded =
+    codec && !contentType && isForCodec(value) ? encodedBy(codec, value, events) : encodedOf(value, limits, events)
   checkSize(encoded, limits)
   return contentType === undefined ? encoded : { value: encoded.value, contentType }
 }
@@ -281,7 +289,7 @@ function isForCodec(value: unknown): boolean {
   return typeof value === 'bigint' || (typeof value === 'object' && value !== null && !(value instanceof Uint8Array))
 }
 
-function encodedBy(codec: Codec, value: unknown): Encoded {
+function encodedBy(codec: Codec, value: unknown, events: ValueWarner | undefined): Encoded {
   checkAwaited(value)
   let encoded: unknown
   try {
@@ -296,10 +304,23 @@ function encodedBy(codec: Codec, value: unknown): Encoded {
   if (typeof encoded === 'string' && isWellFormed(encoded)) encoded = ofText(encoded)
   else if (!(encoded instanceof Uint8Array))
     throw badValue("the codec's `encode` must return a well-formed string or a Uint8Array")
-  return { value: encoded as Encoded['value'], contentType: codec.contentType }
+  const stored = { value: encoded as Encoded['value'], contentType: codec.contentType }
+  const isBuiltIn = codec.contentType === typedJson.contentType || codec.contentType === msgpackType
+  if (isBuiltIn && events !== undefined) warnOfNestedStreams(events, value)
+  if (typeof value === 'object' && isStream(value as object) && keepsOnlyShell(codec, stored)) throw badValue(unread)
+  return stored
 }
 
-function encodedOf(value: unknown, limits: Limits): Encoded {
+/** Returns whether an application's codec has lost a stream. It may know a class whose content is not in its fields. */
+function keepsOnlyShell(codec: Codec, stored: Encoded): boolean {
+  try {
+    return isShell(copyOfEncoded(stored, codec))
+  } catch {
+    return true
+  }
+}
+
+function encodedOf(value: unknown, limits: Limits, events: ValueWarner | undefined): Encoded {
   if (typeof value === 'string') {
     if (value.length > limits.valueBytesMax) throw tooLarge(utf8Length(value), limits)
     if (!isWellFormed(value)) throw badValue('the string contains a lone surrogate, which UTF-8 cannot encode')
@@ -309,7 +330,7 @@ function encodedOf(value: unknown, limits: Limits): Encoded {
     if (isTransferred(value)) throw badValue("the array's buffer is detached, because it was transferred")
     return { value, contentType: Buffer.isBuffer(value) ? bufferType : bytesType }
   }
-  return { value: ofText(jsonOf(value)), contentType: jsonType }
+  return { value: ofText(jsonOf(value, events)), contentType: jsonType }
 }
 
 function ofText(text: string): Uint8Array | string {

@@ -9,10 +9,15 @@ import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
 import { isWellFormed, RingholdError } from '../protocol/index.ts'
 import type { Codec } from './codec.ts'
+import { isPlain, tracesOf, type ValueWarner, warnOfJsonLosses } from './members.ts'
+import { isStream } from './streams.ts'
 import { kindOf, littleEndianOf, type TypedArray, typedArrayKinds, typedArrayOf } from './typed-arrays.ts'
 
-/** Serializes a value as JSON. Throws RINGHOLD_BAD_VALUE if that is impossible or would lose the value's content. */
-export function jsonOf(value: unknown): string {
+/**
+ * Serializes a value as JSON. Throws RINGHOLD_BAD_VALUE if that is impossible or would lose the value's content.
+ * `events` gets the warnings about nested typed arrays and streams.
+ */
+export function jsonOf(value: unknown, events?: ValueWarner): string {
   const loss = lossOf(value)
   if (loss !== undefined) throw badValue(loss)
   let json: string | undefined
@@ -32,11 +37,14 @@ export function jsonOf(value: unknown): string {
   if (json === '{}' && isEmptied(value as object)) {
     throw badValue(`JSON would turn ${nameOf(value)} into {}: store a plain object with the fields that you need`)
   }
-  if (json.includes('{}')) checkMembers(value as object)
+  const traces = tracesOf(json)
+  const hasLossyMember = traces.hasEmptyObject && checkMembers(value as object)
+  if (events && (hasLossyMember || traces.hasIndex || traces.hasStreamState)) warnOfJsonLosses(events, value, traces)
   return json
 }
 
 const unawaited = 'the value is a promise or a query: await it first'
+export const unread = 'the value is a stream: read it first, and store its content'
 
 /** Throws RINGHOLD_BAD_VALUE for a promise or another thenable, such as a database query that was not awaited. */
 export function checkAwaited(value: unknown): void {
@@ -69,6 +77,7 @@ function lossOf(value: unknown): string | undefined {
     return `${nameOf(value)} cannot be serialized as JSON: ${cure} its bytes as a Uint8Array`
   }
   if (typeof (value as Methods).toJSON === 'function') return undefined
+  if (isStream(value)) return unread
   if (types.isMap(value) || types.isSet(value)) return collectionLoss(value)
   if (value instanceof Error || types.isNativeError(value)) {
     return `JSON would drop the message of ${nameOf(value)}: store a plain object with the fields that you need`
@@ -94,25 +103,26 @@ function isEmptied(value: object): boolean {
   return fields.length > 0 ? fields.some((field) => field !== undefined) : !isPlain(value)
 }
 
-/** Returns whether a value is a plain object from any realm, or an object without a prototype. */
-export function isPlain(value: object): boolean {
-  const prototype: unknown = Object.getPrototypeOf(value)
-  return prototype === null || Object.getPrototypeOf(prototype) === null
-}
-
-/** Throws RINGHOLD_BAD_VALUE if a nested member lost its content. It runs only if the JSON contains `{}`. */
-function checkMembers(value: object): void {
+/**
+ * Throws RINGHOLD_BAD_VALUE if a nested member lost its content, and returns whether one is a typed array or a stream,
+ * which only gets a warning. It runs only if the JSON contains `{}`.
+ */
+function checkMembers(value: object): boolean {
+  let hasLossyMember = false
   const holders = [value]
   for (let holder = holders.pop(); holder !== undefined; holder = holders.pop()) {
     // Skip objects with a `toJSON` method, because their members may not appear in the JSON.
     if (typeof (holder as Methods).toJSON === 'function') continue
-    for (const [name, member] of Object.entries(holder) as [string, unknown][]) {
+    for (const name of Object.keys(holder)) {
+      const member = (holder as Record<string, unknown>)[name]
       if (typeof member !== 'object' || member === null) continue
       const loss = memberLossOf(member)
       if (loss !== undefined) throw badValue(`in \`${name}\`: ${loss}`)
+      hasLossyMember ||= ArrayBuffer.isView(member) || isStream(member)
       holders.push(member)
     }
   }
+  return hasLossyMember
 }
 
 function memberLossOf(member: object): string | undefined {
@@ -150,6 +160,7 @@ export interface Format {
  * is not in its fields, such as a promise, an error or Headers.
  */
 export function serializableOf(value: unknown, format: Format): unknown {
+  if (typeof value === 'object' && value !== null && isStream(value)) throw badValue(unread)
   const data = convert(value, '', format)
   if (data === undefined) throw badValue('the value cannot be serialized, because its `toJSON` returns no data')
   const isEmpty = typeof data === 'object' && data !== null && isPlain(data) && Object.keys(data).length === 0
@@ -163,6 +174,8 @@ function convert(member: unknown, name: string, format: Format): unknown {
   if (typeof value === 'bigint') return format.bigint(value)
   if (typeof value === 'function' || typeof value === 'symbol') return undefined
   if (typeof value !== 'object' || value === null) return value
+  // Fast path: most objects are literals, and each of the type checks below is a call into Node.js.
+  if (Object.getPrototypeOf(value) === Object.prototype && !isAwaitable(value)) return convertFields(value, format)
   const each = (item: unknown, at: number) => convert(item, String(at), format)
   if (Array.isArray(value)) return Array.from(value, each)
   if (types.isDate(value)) return format.date(value)
@@ -175,8 +188,16 @@ function convert(member: unknown, name: string, format: Format): unknown {
   }
   const loss = hiddenContentOf(value)
   if (loss !== undefined) throw badValue(name === '' ? loss : `in \`${name}\`: ${loss}`)
-  const fields = Object.entries(value).map(([key, field]) => [key, convert(field, key, format)] as const)
-  return format.object(Object.fromEntries(fields.filter(([, field]) => field !== undefined)))
+  return convertFields(value, format)
+}
+
+function convertFields(value: object, format: Format): unknown {
+  const fields: [string, unknown][] = []
+  for (const key of Object.keys(value)) {
+    const field = convert((value as Record<string, unknown>)[key], key, format)
+    if (field !== undefined) fields.push([key, field])
+  }
+  return format.object(Object.fromEntries(fields))
 }
 
 /**

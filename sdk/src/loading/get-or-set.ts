@@ -366,6 +366,8 @@ export class Caller {
   readonly #values = new Map<string, unknown>()
   /** For each key, how many loads of other callers have failed while this call waited for them. */
   #failedJoins: Map<string, number> | undefined
+  /** The keys whose load has given a stream to another caller, so that this call runs its own loader at once. */
+  #streamedKeys: Set<string> | undefined
   #softTimer: Timer | undefined
   #softTimeout: Promise<undefined> | undefined
 
@@ -447,12 +449,14 @@ export class Caller {
         this.#serveCached(requested)
         continue
       }
-      const joined = this.#flightToJoin(requested)
+      const isStreamed = this.#streamedKeys?.delete(key) === true
+      const joined = isStreamed ? undefined : this.#flightToJoin(requested)
       const flight = joined ?? loads.begin(reader, typeof tags === 'function' ? [] : tags)
       if (joined === undefined) {
         if (found === 'locked') context.engine.events.report(lockedError(key), true)
         const readLease = found === undefined ? loads.takeLease(reader) : undefined
-        missing.push({ key, command, flight, isWritable: typeof found !== 'string', version, canServeStale, readLease })
+        const isWritable = typeof found !== 'string' && !isStreamed
+        missing.push({ key, command, flight, isWritable, version, canServeStale, readLease })
       }
       if (isWithin(found, staleMs)) {
         flight.isInBackground = true
@@ -494,6 +498,9 @@ export class Caller {
     else if (result.type === 'unencoded') {
       if (result.schema === this.#request.context.validator?.schema) this.#values.set(requested.key, result.value)
       else this.#countFailedJoin(requested.key)
+    } else if (result.type === 'stream') {
+      if (result.by === this.#request) this.#values.set(requested.key, result.value)
+      else this.#streamedKeys = (this.#streamedKeys ?? new Set()).add(requested.key)
     }
   }
 

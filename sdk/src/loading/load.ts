@@ -19,8 +19,10 @@ import { jobInFlightMax } from '../call/backlog.ts'
 import { Task } from '../call/deadlocks.ts'
 import { hasAnyTag } from '../call/late-invalidations.ts'
 import type { CallSettings } from '../call-options.ts'
-import { type Codec, checkSize, copyOfEncoded, type Encoded, encode, jsonType } from '../codecs/codec.ts'
+import { checkSize, copyOfEncoded, type Encoded, encode, jsonType } from '../codecs/codec.ts'
 import { checkAwaited } from '../codecs/json.ts'
+import { holdsStream } from '../codecs/members.ts'
+import type { Target } from '../commands.ts'
 import type { Engine } from '../engine.ts'
 import {
   checkTtlMs,
@@ -87,7 +89,10 @@ export interface MissingKey {
   readonly key: string
   readonly command: GetCommand
   readonly flight: Flight
-  /** Whether the key could be read, and holds no lock. If not, its value is loaded without a lease and not stored. */
+  /**
+   * Whether the key could be read, holds no lock, and has not just given a stream. If not, its value is loaded without
+   * requesting a lease, and is not stored.
+   */
   readonly isWritable: boolean
   /** The version of the stale or undecodable entry that the key has, if any. */
   readonly version: Version | undefined
@@ -233,7 +238,7 @@ async function loadTogether(request: LoadRequest, loads: readonly Load[], renewa
     const load = loads[at] as Load
     const given = values[at]
     try {
-      results.push({ load, given, value: given === undefined ? given : storedFormOf(given, target.codec) })
+      results.push({ load, given, value: given === undefined ? given : storedFormOf(given, target) })
     } catch (error) {
       unencoded.push(unencodedOf(request, { load, given }, error))
     }
@@ -274,8 +279,8 @@ function limitWaitBehindBurst({ context, settings }: LoadRequest, loaded: readon
 }
 
 /** Encodes a loaded value. Throws RINGHOLD_BAD_VALUE if that fails, or if the codec cannot decode the result. */
-function storedFormOf(given: unknown, codec: Codec | undefined): Encoded {
-  const encoded = encode(given, { limits: noLimits, codec })
+function storedFormOf(given: unknown, { codec, events }: Target): Encoded {
+  const encoded = encode(given, { limits: noLimits, codec, events })
   try {
     if (encoded.contentType === codec?.contentType) copyOfEncoded(encoded, codec)
     return encoded
@@ -300,7 +305,10 @@ async function unencodedOf(
     // A batch loader that returns promises has not loaded anything yet.
     checkAwaited(given)
     const value = validator === undefined ? given : await validator.outputOfUnstored(load.key, given, { timeoutMs })
-    return [unstorable(request, { load, result: { type: 'unencoded', value, schema: validator?.schema } }, reason)]
+    const result: LoadResult = holdsStream(given)
+      ? { type: 'stream', value, by: request }
+      : { type: 'unencoded', value, schema: validator?.schema }
+    return [unstorable(request, { load, result }, reason)]
   } catch (error) {
     fail(request, [load], error, 'loader')
     return []

@@ -21,6 +21,8 @@ export type LoadResult =
   | { readonly type: 'loaded'; readonly value: Encoded | undefined }
   /** A value without a stored form, which all callers share. It is the output of `schema`, if there is one. */
   | { readonly type: 'unencoded'; readonly value: unknown; readonly schema: unknown }
+  /** A stream, which only the call that started the load may read. Every other call must run its own loader. */
+  | { readonly type: 'stream'; readonly value: unknown; readonly by: object }
   | LoadFailure
   | { readonly type: 'changed' }
 
@@ -129,7 +131,8 @@ export class Flight {
     this.task.delegate = undefined
     this.endedAt = Math.min(this.endedAt, nextTime())
     this.#result.resolve(result)
-    if (result.type === 'failed' || result.type === 'changed') this.confirm(Number.POSITIVE_INFINITY)
+    const sharesValue = result.type === 'loaded' || result.type === 'unencoded'
+    if (!sharesValue) this.confirm(Number.POSITIVE_INFINITY)
   }
 
   /**

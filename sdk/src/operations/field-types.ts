@@ -4,8 +4,9 @@
  *
  *       NUL · the codec's content type · NUL · the encoded value
  */
-import { type Codec, copyOf, encode } from '../codecs/codec.ts'
+import { type Codec, copyOf, type EncodeOptions, encode } from '../codecs/codec.ts'
 import { jsonOf, typedJson } from '../codecs/json.ts'
+import type { ValueWarner } from '../codecs/members.ts'
 import { badOption } from '../protocol/bad-option.ts'
 import { bufferOf, quoted } from '../protocol/element-names.ts'
 import { defaultLimits, RingholdError } from '../protocol/index.ts'
@@ -83,20 +84,23 @@ export function encodeField(
   type: FieldType,
   field: string,
   value: unknown,
-  codec: Codec | undefined,
+  { codec, events }: Pick<EncodeOptions, 'codec' | 'events'>,
 ): string | Uint8Array {
   if (type === 'string' && typeof value === 'string') return value
   if (type === 'number' && Number.isFinite(value)) return String(value)
   if (type === 'bytes' && ArrayBuffer.isView(value)) return bufferOf(value)
   if (typeof type === 'string' && type !== 'json') throw badField(field, mismatches[type])
-  if (type === 'json') return jsonFieldOf(value)
+  if (type === 'json') return jsonFieldOf(value, events)
   try {
-    const json = jsonFieldOf(value)
+    // The warnings apply only if the JSON is stored.
+    const warnings: Parameters<ValueWarner['warn']>[] = []
+    const json = jsonFieldOf(value, { warn: (...warning) => warnings.push(warning) })
     // A schema sees the value as it would be read back.
     checkMatch(field, validated(type, JSON.parse(json)))
+    for (const warning of warnings) events?.warn(...warning)
     return json
   } catch (error) {
-    const encoded = codec && encode(value, { codec, limits: noLimits })
+    const encoded = codec && encode(value, { codec, limits: noLimits, events })
     if (codec === undefined || encoded?.contentType !== codec.contentType) throw error
     const stored = Buffer.concat([markOf(codec), Buffer.from(encoded.value)])
     checkMatch(field, decodedByCodec(type, stored, codec))
@@ -104,8 +108,8 @@ export function encodeField(
   }
 }
 
-function jsonFieldOf(value: unknown): string {
-  return typeof value === 'string' ? JSON.stringify(value) : jsonOf(value)
+function jsonFieldOf(value: unknown, events?: ValueWarner): string {
+  return typeof value === 'string' ? JSON.stringify(value) : jsonOf(value, events)
 }
 
 function markOf({ contentType }: Codec): Buffer {

@@ -77,8 +77,8 @@ export class Hash<Fields = Record<string, string>, Input = Fields, Counter = Num
   ): Promise<ChangeResult<{ readonly added: number }>> {
     const given = pairsOf(fields, 'the fields').filter(([, value]) => value !== undefined)
     const names = given.map(([field]) => field)
-    const { codec } = this.#collection.context.target
-    const values = given.map(([field, value]) => encodeField(this.#typeOf(field), field, value, codec))
+    const { target } = this.#collection.context
+    const values = given.map(([field, value]) => encodeField(this.#typeOf(field), field, value, target))
     return await this.#collection.change('hash.set', { names, values }, options)
   }
 

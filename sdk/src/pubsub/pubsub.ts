@@ -100,7 +100,8 @@ export class PubSub implements AdapterAccess, Feature {
       checkChannel(channel)
       if (options !== noOptions) checkPublishOptions(options)
       const settings = options === noOptions ? this.#defaults : givenSettings(options, this.#defaults)
-      const encoded = encodeMessage(value, options.codec ?? this.#engine.settings.codec, options.contentType)
+      const codec = options.codec ?? this.#engine.settings.codec
+      const encoded = encodeMessage(value, { codec, contentType: options.contentType, events: this.#engine.events })
       this.#engine.begin()
       return tracedPublish(channel, (trace) => {
         const own = trace === undefined ? settings : { ...settings, trace }

@@ -1,0 +1,56 @@
+/** Recognizes streams, whose content is not in their fields, and which only one caller can read. */
+
+interface Methods {
+  readonly toJSON?: unknown
+  readonly pipe?: unknown
+  readonly on?: unknown
+  readonly [Symbol.asyncIterator]?: unknown
+}
+
+/**
+ * Returns whether storing an object would keep only the shell of a stream. That is so for a Node.js stream, and for an
+ * async iterable without data in its fields, unless it has `toJSON`. A page of an API's results is no stream.
+ */
+export function isStream(value: object): boolean {
+  const isNodeStream = hasPipe(value)
+  if (!isNodeStream && !isAsyncIterable(value)) return false
+  if (typeof (value as Methods).toJSON === 'function' || Array.isArray(value)) return false
+  return isNodeStream || !hasData(value)
+}
+
+/** Returns whether the copy that a codec has made of a stream can neither be iterated, nor has data of its own. */
+export function isShell(copy: unknown): boolean {
+  if (typeof copy !== 'object' || copy === null) return !hasData(copy)
+  return !isAsyncIterable(copy) && ('_events' in copy || !hasData(copy))
+}
+
+/** Returns whether an object can be read as a stream, whatever fields it has. A Response can, until its body is used. */
+export function isReadable(value: object): boolean {
+  return isAsyncIterable(value) || (value as { readonly bodyUsed?: unknown }).bodyUsed === false
+}
+
+/** Like `hasPipe`, it reads no missing property, because a strict Proxy would throw. */
+function isAsyncIterable(value: object): boolean {
+  return Symbol.asyncIterator in value && typeof (value as Methods)[Symbol.asyncIterator] === 'function'
+}
+
+function hasPipe(value: Methods): boolean {
+  return 'pipe' in value && typeof value.pipe === 'function' && typeof value.on === 'function'
+}
+
+const dataTypes = ['string', 'number', 'boolean', 'bigint']
+
+/** Returns whether a value has a string, a number, a boolean or bytes at any depth. */
+function hasData(value: unknown): boolean {
+  let isFound = false
+  try {
+    JSON.stringify(value, (_name, member) => {
+      isFound ||= dataTypes.includes(typeof member) || ArrayBuffer.isView(member)
+      if (isFound) return undefined
+      return member instanceof Map || member instanceof Set ? [...member] : member
+    })
+  } catch {
+    // The codec reports a cycle or a failing getter itself.
+  }
+  return isFound
+}

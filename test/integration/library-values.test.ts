@@ -1,0 +1,195 @@
+/** Crosses the codecs with imitations of the values that popular ORMs, HTTP clients and model clients return. */
+import { IncomingMessage } from 'node:http'
+import { Socket } from 'node:net'
+import { PassThrough, Readable, Writable } from 'node:stream'
+import { text } from 'node:stream/consumers'
+import { msgpack } from '#sdk/adapters/msgpack.js'
+import { type Codec, Ringhold, typedJson } from '#sdk/index.js'
+import { patienceMs, until } from '#support/until.js'
+import { type Test, test } from '#tap'
+import { sharedFleet } from './in-process-fleet.ts'
+
+async function* chunks() {
+  yield* ['a', 'b']
+}
+
+/** An async iterable with the given fields. */
+const iterable = (fields: object) =>
+  Object.assign(
+    new (class {
+      [Symbol.asyncIterator] = chunks
+    })(),
+    fields,
+  )
+/** A model whose columns are private. */
+const model = (columns: object) =>
+  new (class {
+    toJSON = () => columns
+  })()
+
+function requestOf(): object {
+  const request = Object.assign(new Writable(), { socket: new Socket() })
+  return Object.assign(request, { self: request })
+}
+
+/**
+ * 'stored': without a warning. 'warned': stored with one. 'shared': refused, and all callers of a load get it. 'own':
+ * refused, and each caller of a load runs its loader.
+ */
+type Outcome = 'stored' | 'warned' | 'shared' | 'own'
+
+const rows: [name: string, make: () => unknown, json: Outcome, codecs?: Outcome][] = [
+  ['a row with a date and a Buffer', () => ({ at: new Date(0), hash: Buffer.of(1) }), 'stored'],
+  ['a row with numbered fields', () => ({ byDay: { 0: 5 }, meta: {}, orderState: {} }), 'stored'],
+  ['a row with a binary column', () => ({ id: 1, key: Uint8Array.of(1) }), 'warned', 'stored'],
+  ['a row with an empty binary column', () => ({ key: new Uint8Array(0) }), 'warned', 'stored'],
+  [
+    'a row with a binary column and a lazy relation',
+    () => ({
+      key: Uint8Array.of(1),
+      posts: Object.fromEntries([
+        ['id', 1],
+        ['then', () => {}],
+      ]),
+    }),
+    'warned',
+    'shared',
+  ],
+  ['a model with a binary column', () => [model({ key: Uint8Array.of(1) })], 'warned', 'stored'],
+  ['a model that hides a stream', () => Object.assign(model({ meta: {} }), { file: Readable.from([]) }), 'stored'],
+  [
+    'a strict proxy',
+    () => new Proxy({ id: 1 }, { get: (row, name) => (name === 'pipe' ? JSON.parse('') : Reflect.get(row, name)) }),
+    'stored',
+  ],
+  ['a row with a BigInt', () => ({ id: 1n }), 'shared', 'stored'],
+  ['an embedding', () => Float32Array.of(1), 'shared', 'stored'],
+  ['a list of embeddings', () => ({ vectors: [Float32Array.of(1)] }), 'warned', 'stored'],
+  ['a page of results', () => iterable({ data: [{ id: 'a' }] }), 'stored'],
+  ['an empty page of results', () => iterable({ data: [], hasMore: false }), 'stored'],
+  ['an empty result that is an array', () => Object.assign([], { [Symbol.asyncIterator]: chunks }), 'stored'],
+  ['a response with toJSON', () => Object.assign(new PassThrough(), { toJSON: () => ({ status: 200 }) }), 'stored'],
+  ['a response with its request', () => ({ data: 1, request: requestOf() }), 'shared'],
+  ['a response with a streamed body', () => ({ data: Readable.from([]), request: requestOf() }), 'own'],
+  ['a response of fetch', () => new Response('a'), 'own'],
+  ['a response of node:http', () => new IncomingMessage(new Socket()), 'own'],
+  ['a Node.js stream', () => Readable.from(['a']), 'own'],
+  ['a writable stream', () => new Writable(), 'own'],
+  ['a web stream', () => new Blob(['a']).stream(), 'own'],
+  ['an async generator', chunks, 'own'],
+  ['a streamed reply', () => iterable({ iterator: chunks, controller: new AbortController() }), 'own'],
+  ['a streamed reply with empty lists', () => iterable({ messages: [], last: null }), 'own'],
+  ['a plain async iterable', () => ({ [Symbol.asyncIterator]: chunks }), 'own'],
+  ['a cursor with a cycle', () => iterable({ name: 'a', client: requestOf() }), 'own'],
+  ['a download', () => ({ size: 1, body: Readable.from(['a']) }), 'warned'],
+  ['a download with listeners', () => ({ body: new Readable().on('end', String).on('end', String) }), 'warned'],
+  ['a download with a web stream', () => ({ size: 1, body: new Blob(['a']).stream() }), 'warned', 'own'],
+]
+
+let caches = 0
+
+async function stage(t: Test, codec?: Codec) {
+  const nodes = (await sharedFleet(1)).map(({ clientUrl }) => clientUrl)
+  const timeouts = { connectTimeoutMs: patienceMs, timeoutMs: patienceMs }
+  const client = await Ringhold.connect({ nodes, codec, cache: `library-${++caches}`, ...timeouts })
+  t.teardown(() => client.destroy())
+  const errors: string[] = []
+  client.on('error', ({ code }) => errors.push(code))
+  return { client, errors }
+}
+
+for (const [codecName, codec] of Object.entries({ JSON: undefined, typedJson, msgpack }))
+  test(`${codecName} stores, warns of or refuses each value, and never shares a stream`, async (t) => {
+    let staged = await stage(t, codec)
+    const warnings = t.capture(process, 'emitWarning')
+    for (const [name, make, json, codecs = json] of rows) {
+      const outcome = codec ? codecs : json
+      const { errors } = staged
+      const client = staged.client.cache(`library-${++caches}`)
+      // A client prints each warning once, so the next row needs a new one.
+      if (outcome === 'warned') staged = await stage(t, codec)
+      const load = t.captureFn(make)
+      const values = await Promise.all([1, 2, 3].map(() => client.getOrSet('loaded', load)))
+      const code = await client.set('set', make()).then(
+        () => undefined,
+        ({ code }) => code,
+      )
+      const isStored = outcome === 'stored' || outcome === 'warned'
+      const loads = outcome === 'own' ? 3 : 1
+      t.strictSame(
+        {
+          code,
+          count: (await client.getMany(['loaded', 'set'])).filter(Boolean).length,
+          loads: load.calls.length,
+          errors: errors.splice(0),
+          warnings: warnings().length,
+        },
+        {
+          code: isStored ? undefined : 'RINGHOLD_BAD_VALUE',
+          count: isStored ? 2 : 0,
+          loads,
+          errors: isStored ? [] : Array(loads).fill('RINGHOLD_BAD_VALUE'),
+          warnings: outcome === 'warned' ? 1 : 0,
+        },
+        name,
+      )
+      if (!isStored) t.equal(new Set(values).size, loads, name)
+      else if (!codec)
+        t.equal(Buffer.from((await client.getBytes('set'))?.value ?? []).toString(), JSON.stringify(make()), name)
+    }
+  })
+
+test('each caller reads its own stream, and the callers that have joined a load do not take turns', async (t) => {
+  const { client } = await stage(t)
+  await client.set('stale', 'old', { ttlMs: 60_000, staleIfErrorMs: 60_000 })
+  await client.markStale('stale')
+  const methods = [
+    (load: () => Promise<Readable>) => client.getOrSet('absent', load),
+    (load: () => Promise<Readable>) => client.getOrSet('stale', load),
+    (load: () => Promise<Readable>) => client.refresh('absent', load),
+    async (load: () => Promise<Readable>) => (await client.getOrSetMany(['absent'], async () => [await load()]))[0],
+  ]
+  for (const call of methods) {
+    let loads = 0
+    const read = async (name: string) => {
+      const stream = await call(async () => {
+        if (++loads > 1) await until(() => loads === 5, 'all other loaders run at once')
+        return Readable.from([name])
+      })
+      return text(stream as Readable)
+    }
+    t.strictSame(await Promise.all([...'abcde'].map(read)), [...'abcde'])
+  }
+})
+
+test('every kind of write warns once of a typed array, with its field and the cure', async (t) => {
+  const row = { vectors: [Float32Array.of(1)] }
+  const schema = { '~standard': { version: 1, validate: (value: unknown) => ({ value }) } } as const
+  const writes: ((client: Ringhold) => Promise<unknown>)[] = [
+    (client) => client.setMany([['k', row]]),
+    (client) => client.update('k', () => row),
+    (client) => client.publish('k', row),
+    (client) => client.hash('k', 'json').set({ row }),
+    (client) => client.hash('k', schema).set({ row } as never),
+  ]
+  const calls = t.capture(process, 'emitWarning')
+  const warnings = () => calls().map(({ args }) => String(args[0]))
+  for (const write of writes) {
+    const { client } = await stage(t)
+    await write(client)
+    await write(client)
+    t.match(warnings(), [/Float32Array in the field "vectors".*typedJson/], String(write))
+  }
+})
+
+test("an application's codec may store a stream whose content it keeps", async (t) => {
+  const { client } = await stage(t)
+  const cacheOf = (encode: Codec['encode']) =>
+    client.cache('own-codec', {
+      codec: { contentType: 'application/x-own', encode, decode: (bytes) => JSON.parse(Buffer.from(bytes).toString()) },
+    })
+  for (const stream of [Readable.from(['a']), chunks(), iterable({ controller: new AbortController() })]) {
+    await t.rejects(cacheOf(JSON.stringify).set('k', stream), { code: 'RINGHOLD_BAD_VALUE' })
+    t.match(await cacheOf(() => '{"body":"a"}').set('k', stream), { stored: true })
+  }
+})
