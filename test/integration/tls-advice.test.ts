@@ -42,6 +42,13 @@ test('the advice asks for the root if the CA file has only the root of another C
     })
 })
 
+test('a failed handshake only rejects the call if JavaScript passes no CA as null or false', async (t) => {
+  for (const ca of [null, false] as never[])
+    await t.rejects(Ringhold.connect({ nodes: url, tls: { ca }, connectTimeoutMs: patienceMs }), {
+      message: /Set `tls.ca` to the root certificate authority/,
+    })
+})
+
 test('the CLI names RINGHOLD_TLS_CA if that file has no root', async (t) => {
   const env = { RINGHOLD_NODES: url, RINGHOLD_TLS_CA: join(folder, 'intermediate.pem') }
   for (const words of [['members'], ['get', 'a']]) {

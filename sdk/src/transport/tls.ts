@@ -39,7 +39,7 @@ const unverifiedCode = /SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|^CE
 
 /** Returns the error of a connection. If the CA file explains it, the error gets a note for `tlsAdviceOf`. */
 export function withCaProblem<E extends Error>(error: E, tls: TlsOptions | undefined): E {
-  if (tls?.ca === undefined || !unverifiedCode.test(String((error as NodeJS.ErrnoException).code))) return error
+  if (!tls?.ca || !unverifiedCode.test(String((error as NodeJS.ErrnoException).code))) return error
   const caProblem = caProblemOf(tls.ca, Date.now())
   return caProblem === undefined ? error : Object.assign(error, { caProblem })
 }
