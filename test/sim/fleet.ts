@@ -86,6 +86,8 @@ export class SimFleet {
   readonly falsePositives: string[] = []
   /** Called when the member list of a process has changed. */
   onView: (process: SimProcess) => void = (process) => this.#recordFalsePositives(process)
+  /** Called when a process has dropped its entries. */
+  onDrop: (process: SimProcess) => void = () => {}
   readonly #options: FleetOptions
 
   constructor(options: FleetOptions) {
@@ -394,6 +396,7 @@ export class SimProcess {
         else this.recordedEffects.push({ at: this.#fleet.now, effect })
         if (effect.type === 'missed') this.clock.skip(effect.ms)
         if (effect.type === 'view') this.#fleet.onView(this)
+        if (effect.type === 'drop-entries') this.#fleet.onDrop(this)
         if (effect.type === 'found-fleet') this.#fill()
         if (effect.type === 'stop') this.condition = 'down'
       }

@@ -1,8 +1,8 @@
-/** Runs stored and drawn histories with long pauses. `SIM_SEEDS=500 npm test -- sim/pauses` draws 1,000. */
+/** Runs stored and drawn histories with long pauses. `SIM_SEEDS=200 npm test -- sim/pauses` draws 1,000. */
 import { type Test, test } from '#tap'
 import { sampledCases } from '../../sample.ts'
 import { runningFleet, underSeeds } from '../scenario.ts'
-import { PauseHistory } from './history.ts'
+import { type HistoryKind, historyKinds, PauseHistory } from './history.ts'
 
 const storedSeeds = [
   [37, "another resumed node relays the serving nodes' heartbeats"],
@@ -19,14 +19,33 @@ const storedSeeds = [
   [7869, 'a node that does not know of its pause first reaches a newcomer'],
 ] as const
 
-function check(t: Test, seed: number, name: string): void {
-  const history = new PauseHistory(seed)
+function check(t: Test, seed: number, name: string, kind: HistoryKind = 'one pause'): void {
+  const history = new PauseHistory(seed, kind)
   t.strictSame(history.run(), [], name, { events: history.events })
 }
 
 test('after a long pause, exactly the paused nodes drop their entries', async (t) => {
   for (const [seed, name] of sampledCases(storedSeeds)) check(t, seed, name)
-  underSeeds(t, 2, (seed, say) => check(t, seed, say('drawn history')))
+  for (const kind of sampledCases(historyKinds)) underSeeds(t, 1, (seed, say) => check(t, seed, say(kind), kind))
+})
+
+test('a second pause within a minute of a drop empties the node again, whichever clock shows it', async (t) => {
+  for (const clock of ['wall clock', 'nothing', 'uptime'] as const) {
+    const fleet = runningFleet([...'ab'], { seed: 1, wire: false })
+    const paused = fleet.process('a')
+    for (const drops of [1, 2]) {
+      paused.suspend(clock)
+      fleet.run(320_000)
+      paused.resume()
+      fleet.run(10_000)
+      t.equal(paused.happened('drop-entries').length, drops, `pause ${drops} (${clock})`)
+    }
+    t.strictSame(fleet.process('b').happened('drop-entries'), [])
+  }
+})
+
+test('a clock step after a drop causes no second drop', async (t) => {
+  check(t, 12, 'the node has no live peer when it drops its entries', 'clock step')
 })
 
 test('a node that stalls after the whole fleet was paused keeps its entries', async (t) => {

@@ -87,7 +87,6 @@ export class Lifecycle {
   /** Whether the links have passed their tests. A node that entered without a peer has yet to test them. */
   #isVerified = false
   #isReadyUnreached = false
-  /** The highest incarnation of this node that peers have marked dead or left. */
   #goneUpTo = 0
 
   constructor(core: LifecycleContext, startedAtWallMs: number) {
@@ -117,6 +116,11 @@ export class Lifecycle {
   /** The record that messages carry while the current one is held back. Its incarnation is lower. */
   get announced(): Member | undefined {
     return this.#announced
+  }
+
+  /** The highest incarnation of this node that peers have marked dead or left. */
+  get goneUpTo(): number {
+    return this.#goneUpTo
   }
 
   /** The link because of which this node has withdrawn. */

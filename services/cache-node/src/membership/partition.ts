@@ -49,6 +49,7 @@ export interface PartitionContext {
   readonly awake: number
   readonly settings: MembershipSettings
   readonly memberList: MemberList
+  readonly lifecycle: { readonly goneUpTo: number }
 }
 
 export class PartitionTracker {
@@ -133,7 +134,10 @@ export class PartitionTracker {
       if (!isGone(member.status)) runs(known)
       else if (member.status === 'dead' && !isGone(known.status)) {
         contact.reportedMs = Math.max(contact.reportedMs, ageMs)
-        if (known === memberList.self) contact.selfReportedMs = Math.max(contact.selfReportedMs, ageMs)
+        if (known !== memberList.self) continue
+        contact.selfReportedMs = Math.max(contact.selfReportedMs, ageMs)
+        // The lifecycle forgets a death while this node has no live peer.
+        if (member.incarnation > Math.max(this.#core.lifecycle.goneUpTo, this.#pausedIncarnation)) this.#endGrace()
       }
     }
     for (const [name, incarnation, count] of gossip?.heartbeats ?? []) {
@@ -298,6 +302,14 @@ export class PartitionTracker {
   /** Whether the entries have just been dropped for a pause, so that further reports of it must be ignored. */
   get hasJustDropped(): boolean {
     return this.#core.awake - this.#wokeAwake <= healingWindowMs && !this.#pendingPause
+  }
+
+  /**
+   * Ends the time in which `hasJustDropped` holds, because peers report a death that the handled pause does not explain.
+   * That time is counted while the node runs, so it would otherwise outlast a second pause, and hide it.
+   */
+  #endGrace(): void {
+    if (this.hasJustDropped) this.#wokeAwake = this.#core.awake - healingWindowMs - 1
   }
 
   /** Returns true if this node itself noticed a reported outage, as a handled pause or as the death of some peers. */
