@@ -297,7 +297,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'nodes do not pass on which side of a partition is the larger one',
     caughtBy: testOf('sim/sides.test', 'only the largest side keeps its entries'),
     file: '#node/membership/sides.js',
-    find: 'meeting.largest = other;',
+    find: 'meeting.largest = larger;',
     replace: ';',
   },
   {

@@ -556,7 +556,8 @@ export class CacheNode {
   #toReplication(effect: EffectOnReplication): void {
     if (effect.type === 'view') return void this.#viewChanged()
     this.replicator.run((moment) => this.#core.toReplication(effect, moment))
-    if (effect.type === 'drop-entries') this.#options.logger.warn({ why: effect.why }, 'dropped all local entries')
+    if (effect.type === 'drop-entries')
+      this.#options.logger.warn({ reason: effect.reason, why: effect.why }, 'dropped all local entries')
   }
 
   #viewChanged(): void {

@@ -1,6 +1,7 @@
 /** The actions that the membership state machine returns to its caller, which must perform them in order. */
 import type { RingholdError } from '@ringhold/sdk/protocol'
 import type { PeerMessage, Refusal } from './messages/message.ts'
+import type { DropReason } from './verdict.ts'
 
 export type MembershipEffect =
   /**
@@ -46,7 +47,7 @@ export type MembershipEffect =
    */
   | { readonly type: 'declared-dead'; readonly why: string; readonly outageMs: number }
   /** Drop all entries before sending anything, because a long partition or pause may have made them outdated. */
-  | { readonly type: 'drop-entries'; readonly why: string }
+  | { readonly type: 'drop-entries'; readonly reason: DropReason; readonly why: string }
   /** The node must shut down, because another process uses its name or the seeds belong to a different fleet. */
   | { readonly type: 'stop'; readonly error: RingholdError }
   | {

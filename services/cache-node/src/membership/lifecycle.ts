@@ -29,6 +29,7 @@ import type { MemberList } from './member-list.ts'
 import type { BrokenLink, GossipEnvelope, PeerMessage } from './messages/message.ts'
 import type { PartitionTracker } from './partition.ts'
 import type { MembershipSettings } from './settings.ts'
+import { type DropReason, verdictOnPause } from './verdict.ts'
 
 type LifecycleState =
   | { readonly phase: 'searching' | 'testing' | 'filling' | 'member' | 'merging' }
@@ -229,7 +230,7 @@ export class Lifecycle {
     const { self, partition, settings, now } = this.#core
     // An outage beyond `outageMsMax` does not count again. Either the entries were dropped after it, or this node was
     // on the side that keeps them.
-    const outageMs = partition.outage?.ms ?? 0
+    const { outageMs } = partition
     const outdatedAt = now + settings.outageMsMax - (outageMs < settings.outageMsMax ? outageMs : 0)
     this.#become({ phase: 'withdrawn', resumes: this.phase, link, since: now, outdatedAt }, self.incarnation + 1)
     this.#announced = { ...(this.#announced ?? self), status: this.#hasEntered ? 'dead' : 'left' }
@@ -278,7 +279,7 @@ export class Lifecycle {
     if (!this.#hasEntered) return
     partition.declaredDead()
     const why = `other nodes marked this node as ${status} in incarnation ${incarnation}`
-    effects.push({ type: 'declared-dead', why, outageMs: partition.outage?.ms ?? 0 })
+    effects.push({ type: 'declared-dead', why, outageMs: partition.outageMs })
     this.dropIfOutdated()
   }
 
@@ -287,15 +288,19 @@ export class Lifecycle {
    * whenever the node learns more about that outage.
    */
   dropIfOutdated(): void {
-    const { outage } = this.#core.partition
-    if (outage?.isOutdated && this.#hasEntered)
-      this.#dropEntries(`this node was paused or partitioned from the fleet for ${Math.round(outage.ms)} ms`)
+    const { partition } = this.#core
+    const { drops, reason } = verdictOnPause(partition.pauseFacts)
+    if (!drops || !this.#hasEntered) return
+    this.#dropEntries(
+      reason,
+      `this node was paused or partitioned from the fleet for ${Math.round(partition.outageMs)} ms`,
+    )
   }
 
   /** Drops the entries of the smaller side of a partition, including those that a newcomer has been filled with. */
-  yieldToLargerSide(apartMs: number): void {
+  yieldToLargerSide(reason: DropReason, apartMs: number): void {
     if (this.#hasEntered || !this.isNewcomer)
-      this.#dropEntries(`this node was on the smaller side of a partition for ${apartMs} ms`)
+      this.#dropEntries(reason, `this node was on the smaller side of a partition for ${apartMs} ms`)
   }
 
   /** Drops the entries once this node has been off the ring for so long that it may have missed deletes. */
@@ -305,14 +310,14 @@ export class Lifecycle {
 
   #dropIfExpired(state: LifecycleState): void {
     if (state.phase !== 'withdrawn' || this.#core.now < state.outdatedAt) return
-    this.#dropEntries('this node has been off the ring for too long')
+    this.#dropEntries('off-ring', 'this node has been off the ring for too long')
   }
 
-  #dropEntries(why: string): void {
+  #dropEntries(reason: DropReason, why: string): void {
     if (this.#state.phase === 'withdrawn') this.#state.outdatedAt = Number.POSITIVE_INFINITY
     this.#core.partition.forget()
     this.#core.sides.join()
-    this.#core.effects.push({ type: 'drop-entries', why })
+    this.#core.effects.push({ type: 'drop-entries', reason, why })
   }
 
   #become(state: LifecycleState, incarnation = this.#core.self.incarnation): void {

@@ -13,8 +13,8 @@
  *    │ dissemination · push-pull      gossip rounds and broadcasts; full state exchange       │
  *    │ detector · probe               direct and indirect probes, suspicion, declaring dead   │
  *    │ quick-probes                   confirming early that a member does not respond         │
- *    │ reconnector · partition        contacting dead members; detecting outdated entries     │
- *    │ sides                          which side of a long partition drops its entries        │
+ *    │ reconnector · partition        contacting dead members; observing outages              │
+ *    │ sides · verdict                the sides of a partition; which node drops its entries  │
  *    │ fleet-ids                      the IDs by which clients recognize the fleet            │
  *    │ fence                          refusing commands after the process was paused          │
  *    │        all share one MembershipCore: member list, heartbeats, broadcasts, exchanges    │
@@ -399,12 +399,12 @@ export class Membership {
     const probed = message.type === 'probed' ? message.target?.member : undefined
     if (probed?.name === name && probed.instance !== instance && probed.urls.peer === this.self.urls.peer)
       this.#nameConflict.begin(probed)
-    const apartMs = this.#core.sides.received(message)
-    if (apartMs !== undefined) this.#lifecycle.yieldToLargerSide(apartMs)
+    const defeat = this.#core.sides.received(message)
+    if (defeat) this.#lifecycle.yieldToLargerSide(defeat.reason, defeat.apartMs)
     else this.#lifecycle.dropIfOutdated()
     const outdated = this.#messages.merge(message)
     // Notify the rest of this side at once. It must drop its entries too, or this node would copy them back.
-    if (apartMs !== undefined) this.#disseminator.broadcastNow(this.#core.settings.exchangesMax / 4)
+    if (defeat) this.#disseminator.broadcastNow(this.#core.settings.exchangesMax / 4)
     return outdated
   }
 

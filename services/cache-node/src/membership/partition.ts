@@ -1,9 +1,8 @@
 /**
- * Estimates how long this node was cut off from the fleet, during which time it may have missed deletes.
+ * Observes this node's outages, and collects the facts from which verdict.ts decides whether it drops its entries.
  *
- *       a pause          The outage is the length of the pause. After `outageMsMax`, the node's entries are outdated.
- *       a partition      The outage is the age of the deaths that turn out to be false. sides.ts decides which side's
- *                        entries are outdated.
+ *       a pause          The outage is the length of the pause.
+ *       a partition      The outage is the age of the deaths that turn out to be false. sides.ts tracks the sides.
  *
  * The monotonic clock of a suspended machine may not show the pause. In that case, peers report how long they had this
  * node marked dead, and their heartbeats show how long they have run. A node that has seen less than half of that time
@@ -14,28 +13,12 @@ import { isOnRing } from '@ringhold/sdk/protocol'
 import type { MemberList } from './member-list.ts'
 import type { Gossip, Probe, Probed } from './messages/message.ts'
 import type { MembershipSettings } from './settings.ts'
+import { type Contact, type PauseFacts, verdictOnReport } from './verdict.ts'
 
 /** How long after a pause or partition this node keeps using incoming gossip to work out how long it was cut off. */
 export const healingWindowMs = 60_000
 /** Members that were marked dead within this time of each other count as the same side of a partition. */
 const sameSideWindowMs = 30_000
-
-/** What one message shows of a partition between its sender and this node. */
-export interface Contact {
-  /** Whether neither the sender nor any member that it shows as running is on this node's side. */
-  readonly isApart: boolean
-  /** The longest time for which this node has listed a member as dead that the message shows as running. */
-  readonly missedMs: number
-  /** The age of the oldest death that the message reports for a live member, and (below) for this node itself. */
-  readonly reportedMs: number
-  readonly selfReportedMs: number
-}
-
-/** How long this node was paused or partitioned, and whether a pause has made its entries outdated. */
-export interface Outage {
-  readonly ms: number
-  readonly isOutdated: boolean
-}
 
 /** A duration, and the time at which it ended. */
 interface Span {
@@ -118,9 +101,27 @@ export class PartitionTracker {
     return { ...message, rumours: message.rumours.filter(({ ageMs = 0 }) => ageMs < this.longMs) }
   }
 
-  /** Compares a message with the member list. It must be called before the message is merged. */
+  /** Records what a message shows of an outage, and returns it. It must be called before the message is merged. */
   contacted(message: Gossip | Probe | Probed): Contact {
-    const { memberList, settings, awake } = this.#core
+    const { settings, awake } = this.#core
+    const contact = this.#contactOf(message)
+    if (message.type === 'gossip' && this.#reportsNewDeath(message)) this.#endGrace()
+    this.#noteMissed(contact.missedMs)
+    const skippedMs = this.#skippedMs(message)
+    if (skippedMs >= this.longMs || this.#isUnexplained(message.from, contact)) this.#skippedAwake = awake
+    // No peer may report the whole outage, because gossip from another resumed node can overwrite this node's death.
+    if (skippedMs >= settings.outageMsMax) this.#revealPause(skippedMs)
+    // The merge may overwrite the deaths that explain this outage, if those members have left or restarted since.
+    const apartMs = Math.max(contact.reportedMs, message.side?.met?.apartMs ?? 0)
+    if (apartMs >= this.longMs) this.#noteMissed(Math.min(apartMs, this.oldestDeathMs))
+    const forwardedMs = message.side?.met ? Math.min(apartMs, this.oldestDeathMs) : 0
+    this.#discountSpannedPause(contact.isApart ? contact.missedMs : forwardedMs)
+    return contact
+  }
+
+  /** Compares a message with the member list. */
+  #contactOf(message: Gossip | Probe | Probed): Contact {
+    const { memberList, settings } = this.#core
     const { from } = message
     const contact = { isApart: !memberList.live.has(from.name), missedMs: 0, reportedMs: 0, selfReportedMs: 0 }
     const runs = ({ name, status }: Member): void => {
@@ -134,10 +135,7 @@ export class PartitionTracker {
       if (!isGone(member.status)) runs(known)
       else if (member.status === 'dead' && !isGone(known.status)) {
         contact.reportedMs = Math.max(contact.reportedMs, ageMs)
-        if (known !== memberList.self) continue
-        contact.selfReportedMs = Math.max(contact.selfReportedMs, ageMs)
-        // The lifecycle forgets a death while this node has no live peer.
-        if (member.incarnation > Math.max(this.#core.lifecycle.goneUpTo, this.#pausedIncarnation)) this.#endGrace()
+        if (known === memberList.self) contact.selfReportedMs = Math.max(contact.selfReportedMs, ageMs)
       }
     }
     for (const [name, incarnation, count] of gossip?.heartbeats ?? []) {
@@ -147,24 +145,28 @@ export class PartitionTracker {
       const hasOutlived = known?.status === 'dead' && 1.25 * count * settings.gossipIntervalMs > this.goneMs(name)
       if (known?.incarnation === incarnation || (hasOutlived && incarnation > known.incarnation)) runs(known)
     }
-    this.#noteMissed(contact.missedMs)
-    const skippedMs = this.#skippedMs(message)
-    if (skippedMs >= this.longMs || this.#isUnexplained(from, contact)) this.#skippedAwake = awake
-    // No peer may report the whole outage, because gossip from another resumed node can overwrite this node's death.
-    if (skippedMs >= settings.outageMsMax) this.#revealPause(skippedMs)
-    // The merge may overwrite the deaths that explain this outage, if those members have left or restarted since.
-    const apartMs = Math.max(contact.reportedMs, message.side?.met?.apartMs ?? 0)
-    if (apartMs >= this.longMs) this.#noteMissed(Math.min(apartMs, this.oldestDeathMs))
-    // If a partition began before the pause and the other side has not run on, the sides' sizes decide.
-    const forwardedMs = message.side?.met ? Math.min(apartMs, this.oldestDeathMs) : 0
-    const spansPause = (contact.isApart ? contact.missedMs : forwardedMs) > settings.outageMsMax
-    if (
-      spansPause &&
-      this.#skippedAwake < this.#wokeAwake - healingWindowMs &&
-      awake - this.#wokeAwake > healingWindowMs
-    )
-      this.#wokeAwake = Number.NEGATIVE_INFINITY
     return contact
+  }
+
+  /** Returns whether a message reports a death of this process that it has not handled yet. */
+  #reportsNewDeath({ rumours }: Gossip): boolean {
+    const { memberList, lifecycle } = this.#core
+    const { name, instance } = memberList.self
+    // The lifecycle forgets a death while this node has no live peer.
+    const handledUpTo = Math.max(lifecycle.goneUpTo, this.#pausedIncarnation)
+    return rumours.some(({ member }) => {
+      const isOwnDeath = member.status === 'dead' && member.name === name && member.instance === instance
+      return isOwnDeath && member.incarnation > handledUpTo
+    })
+  }
+
+  /** Forgets a pause if a partition began before it and the other side has not run on, so that the sizes decide. */
+  #discountSpannedPause(apartMs: number): void {
+    const { settings, awake } = this.#core
+    const spansPause = apartMs > settings.outageMsMax
+    const hasOtherSideRunOn = this.#skippedAwake >= this.#wokeAwake - healingWindowMs
+    const hasJustWoken = awake - this.#wokeAwake <= healingWindowMs
+    if (spansPause && !hasOtherSideRunOn && !hasJustWoken) this.#wokeAwake = Number.NEGATIVE_INFINITY
   }
 
   /** Records that this node has just resumed from a pause of the given length. */
@@ -190,11 +192,18 @@ export class PartitionTracker {
   reportedDown(ms: number, incarnation: number): boolean {
     if (this.#possibleSuspend !== undefined)
       this.#possibleSuspend.reportedMs = Math.max(this.#possibleSuspend.reportedMs ?? 0, ms)
-    if (ms < this.#core.settings.outageMsMax || (this.#hasWoken && incarnation <= this.#pausedIncarnation)) return false
-    const isNew = !this.#noticedOutage(ms)
-    if (isNew || this.hasJustDropped) this.#pausedIncarnation = incarnation
-    if (isNew) this.#revealPause(ms)
-    return isNew
+    const { revealsPause, reason } = verdictOnReport({
+      limitMs: this.#core.settings.outageMsMax,
+      reportedMs: ms,
+      isOfHandledPause: this.#hasWoken && incarnation <= this.#pausedIncarnation,
+      hasJustDropped: this.hasJustDropped,
+      hasPendingPause: this.#hasWoken && this.#pendingPause !== undefined,
+      hasFallenBehind: this.#hasJustSkipped,
+      missedMs: Math.max(this.oldestDeathMs, this.#recentMs(this.#missed)),
+    })
+    if (revealsPause || reason === 'just-dropped') this.#pausedIncarnation = incarnation
+    if (revealsPause) this.#revealPause(ms)
+    return revealsPause
   }
 
   /**
@@ -244,15 +253,18 @@ export class PartitionTracker {
     this.#declaredDeadAt = this.#core.now
   }
 
-  /** An estimate of how long this node was cut off, or undefined if it was not declared dead recently. */
-  get outage(): Outage | undefined {
+  get pauseFacts(): PauseFacts {
     const { now, settings } = this.#core
-    if (this.#declaredDeadAt === undefined) return undefined
-    const pausedMs = this.#recentMs(this.#pause)
-    const isOutdated = pausedMs >= settings.outageMsMax
+    const declaredDeadAgoMs = this.#declaredDeadAt === undefined ? undefined : now - this.#declaredDeadAt
+    return { limitMs: settings.outageMsMax, pausedMs: this.#recentMs(this.#pause), declaredDeadAgoMs }
+  }
+
+  /** An estimate of how long this node was cut off, or 0 if it was not declared dead recently. */
+  get outageMs(): number {
+    const { limitMs, pausedMs, declaredDeadAgoMs = Number.POSITIVE_INFINITY } = this.pauseFacts
     // A message that has waited in a socket can report the death long before a peer reveals the length of the pause.
-    if (now - this.#declaredDeadAt > (isOutdated ? pausedMs : healingWindowMs)) return undefined
-    return { ms: Math.max(pausedMs, this.#recentMs(this.#missed)), isOutdated }
+    if (declaredDeadAgoMs > (pausedMs >= limitMs ? pausedMs : healingWindowMs)) return 0
+    return Math.max(pausedMs, this.#recentMs(this.#missed))
   }
 
   /** Clears the recorded outage. Called after the node has dropped its outdated entries. */
@@ -310,13 +322,6 @@ export class PartitionTracker {
    */
   #endGrace(): void {
     if (this.hasJustDropped) this.#wokeAwake = this.#core.awake - healingWindowMs - 1
-  }
-
-  /** Returns true if this node itself noticed a reported outage, as a handled pause or as the death of some peers. */
-  #noticedOutage(reportedMs: number): boolean {
-    if (this.hasJustDropped) return true
-    if (this.#hasJustSkipped || (this.hasSlept && this.#pendingPause)) return false
-    return Math.max(this.oldestDeathMs, this.#recentMs(this.#missed)) >= reportedMs / 2
   }
 
   /** Returns how much longer a sender has run than this node, or 0 if this node has run at least half as long. */

@@ -1,6 +1,5 @@
 /**
- * Decides which side of a partition drops its entries after more than `outageMsMax`. The side with the larger ring keeps
- * them, and in a tie the side with the smallest name.
+ * Keeps track of the sides of a long partition, and collects the facts for `verdictOnMeeting` (verdict.ts).
  *
  *      apart      A node with a long-dead member describes its own ring in every message.
  *      meeting    Before it merges a message from another side, the node records the larger of the two sides.
@@ -15,6 +14,14 @@ import { isOnRing } from '@ringhold/sdk/protocol'
 import type { MembershipCore } from './core.ts'
 import type { Gossip, Probe, Probed, Side } from './messages/message.ts'
 import { healingWindowMs } from './partition.ts'
+import {
+  type Contact,
+  concernsLongPartition,
+  type DropReason,
+  type MeetingFacts,
+  type MeetingUpdate,
+  verdictOnMeeting,
+} from './verdict.ts'
 
 interface Meeting {
   at: number
@@ -60,61 +67,75 @@ export class Sides {
     this.#arrivals.clear()
   }
 
-  /** Handles a message before it is merged. Returns the partition's duration if this node must drop its entries. */
-  received(message: Gossip | Probe | Probed): number | undefined {
-    const { partition, settings, now } = this.#core
+  /** Handles a message before it is merged. Returns the reason and the partition's duration if this node must drop. */
+  received(message: Gossip | Probe | Probed): { reason: DropReason; apartMs: number } | undefined {
+    const { partition, settings } = this.#core
     const { side } = message
-    const { isApart, missedMs, reportedMs, selfReportedMs } = partition.contacted(message)
-    const shownMs = Math.max(missedMs, reportedMs)
-    const isLong = shownMs >= partition.longMs
-    if (isLong || side?.met || !(side || isApart)) this.#noteArrivals(message)
-    if (!isLong && !side?.met) return undefined
-    const isComparable = side?.met || (isApart && reportedMs >= partition.longMs)
-    const wasPaused = this.#wasPaused(message.from, selfReportedMs || reportedMs)
-    const other = isComparable && !wasPaused ? side : undefined
-    const own = this.#meeting?.largest ?? this.#ownSide()
-    const order = other ? compareSides(other, own) : -1
-    // A node that has seen only the end of the outage may have been paused, so it does not contest the verdict.
-    const missedMsMin = Math.min(Math.max(reportedMs, side?.met?.apartMs ?? 0) / 2, settings.outageMsMax)
-    if (side && order < 0 && missedMs > 0 && missedMs < missedMsMin) return undefined
-    if (side && !isApart && order < 0 && !(side.met && missedMs >= partition.longMs)) return undefined
+    const contact = partition.contacted(message)
+    const needsVerdict = concernsLongPartition(contact, side, settings.outageMsMax)
+    // A member of this side that describes no side may be an old peer, which passes on the other side's members.
+    if (needsVerdict || !(side || contact.isApart)) this.#noteArrivals(message)
+    if (!needsVerdict) return undefined
 
-    const oldestDeathMs = Math.max(partition.oldestDeathMs, this.#arrivals.get(other?.name ?? '')?.goneMs ?? 0)
-    const apartMs = isLong ? shownMs : Math.min(side?.met?.apartMs ?? 0, oldestDeathMs)
-    // The time in transit is added, so that nodes cannot prolong a meeting by repeating it to each other.
-    const ageMs = side?.met && !(isApart && isLong) ? side.met.ageMs + settings.probeTimeoutMs : 0
-    const meeting = this.#meeting ?? { at: now - ageMs, apartMs, largest: own, estimate: this.#estimate(apartMs) }
-    this.#lastMeeting = meeting
-    if (side || isApart) meeting.at = Math.max(meeting.at, now - ageMs)
-    meeting.apartMs = Math.max(meeting.apartMs, apartMs)
-    if (other && order > 0) meeting.largest = other
-
-    // An old report of the meeting may name a member that has since restarted, and so seems to be on another side.
-    const isCurrent = ageMs < this.#windowMs / 2 || (isApart && isOnRing(message.from.status))
-    // A resumed node that has rejoined empty claims no side, but must not yield to the nodes that return after it.
-    const isOutnumbered = partition.hasDropped && other && other.size < this.#members().length
-    const hasRejoined = isOutnumbered || (partition.hasJustDropped && own.size > 0 && !isApart)
-    const isNew = order > 0 && other?.instance !== own.instance && !hasRejoined
-    const isSmaller = other
-      ? isNew && this.#isForeign(other, selfReportedMs) && oldestDeathMs >= partition.longMs && isCurrent
-      : !side && selfReportedMs >= partition.longMs && meeting.estimate && compareSides(meeting.estimate, own) > 0
-    if (!isSmaller || wasPaused || apartMs < settings.outageMsMax) return undefined
+    const facts = this.#factsOf(message, contact)
+    const verdict = verdictOnMeeting(facts)
+    if (verdict.meeting === undefined) return undefined
+    const meeting = this.#noteMeeting(facts, verdict.meeting)
+    if (!verdict.drops) return undefined
     meeting.estimate = undefined
     this.join()
-    return apartMs
+    return { reason: verdict.reason, apartMs: verdict.meeting.apartMs }
   }
 
-  /**
-   * Returns whether a sender has missed this side for less than half of its absence. It was then paused, and may still
-   * count this side's members as its own. A side that has started since cannot tell, because it was never missed.
-   */
-  #wasPaused({ name }: Member, reportedMs: number): boolean {
-    const { partition, heartbeats, memberList, settings, uptimeMs } = this.#core
-    const goneMs = this.#arrivals.get(name)?.goneMs ?? partition.goneMs(name)
-    if (goneMs < partition.longMs || reportedMs >= goneMs / 2) return false
+  #factsOf({ from, side }: Gossip | Probe | Probed, contact: Contact): MeetingFacts {
+    const { partition, memberList, settings } = this.#core
+    const meeting = this.#meeting
+    const members = this.#members()
+    const goneMs = this.#goneMs(from.name)
+    const estimate = () => (meeting ? meeting.estimate : this.#estimate(Math.max(contact.missedMs, contact.reportedMs)))
+    return {
+      limitMs: settings.outageMsMax,
+      meetingMs: this.#windowMs,
+      transitMs: settings.probeTimeoutMs,
+      contact,
+      sender: { isOnRing: isOnRing(from.status), goneMs, wasKnownToThisSide: this.#hasRunFor(goneMs, members) },
+      side,
+      firstMember: {
+        isKnown: side !== undefined && memberList.get(side.name)?.instance === side.instance,
+        goneMs: side ? this.#goneMs(side.name) : 0,
+        hasJustArrived: side !== undefined && this.#arrivals.has(side.name),
+      },
+      estimate: side ? undefined : estimate(),
+      own: meeting?.largest ?? this.#ownSide(),
+      memberCount: members.length,
+      oldestDeathMs: partition.oldestDeathMs,
+      hasDropped: partition.hasDropped,
+      hasJustDropped: partition.hasJustDropped,
+    }
+  }
+
+  /** Starts a meeting, or adds to the current one. */
+  #noteMeeting({ side, contact, own }: MeetingFacts, { apartMs, ageMs, larger }: MeetingUpdate): Meeting {
+    const at = this.#core.now - ageMs
+    const meeting = this.#meeting ?? { at, apartMs, largest: own, estimate: this.#estimate(apartMs) }
+    this.#lastMeeting = meeting
+    if (side || contact.isApart) meeting.at = Math.max(meeting.at, at)
+    meeting.apartMs = Math.max(meeting.apartMs, apartMs)
+    if (larger) meeting.largest = larger
+    return meeting
+  }
+
+  /** Returns for how long a member has been gone, or had been gone if it has just arrived. */
+  #goneMs(name: string): number {
+    return this.#arrivals.get(name)?.goneMs ?? this.#core.partition.goneMs(name)
+  }
+
+  /** Returns whether this node, or one of the members that is live, has run for longer than `ms`. */
+  #hasRunFor(ms: number, members: readonly Member[]): boolean {
+    const { heartbeats, memberList, settings, uptimeMs } = this.#core
     const isOlder = ({ name }: Member) =>
-      memberList.live.has(name) && heartbeats.countOf(name) * settings.gossipIntervalMs > goneMs
-    return reportedMs > 0 || uptimeMs > goneMs || this.#members().some(isOlder)
+      memberList.live.has(name) && heartbeats.countOf(name) * settings.gossipIntervalMs > ms
+    return uptimeMs > ms || members.some(isOlder)
   }
 
   /** Records the members that appear on the ring without having joined this side. */
@@ -156,23 +177,10 @@ export class Sides {
     const { partition } = this.#core
     return partition.hasSlept ? undefined : sideOf(partition.lostAbout(apartMs))
   }
-
-  /** Returns whether a side's smallest member is unknown, or has been apart from this node for too long. */
-  #isForeign({ size, name, instance }: Side, selfReportedMs: number): boolean {
-    const { memberList, partition, settings } = this.#core
-    const goneMsMin = selfReportedMs >= settings.outageMsMax ? partition.longMs : settings.outageMsMax
-    const goneMs = this.#arrivals.get(name)?.goneMs ?? partition.goneMs(name)
-    return size > 0 && (memberList.get(name)?.instance !== instance || goneMs >= goneMsMin)
-  }
 }
 
 function sideOf(members: readonly Member[]): Side | undefined {
   if (members.length === 0) return undefined
   const { name, instance } = members.reduce((least, member) => (member.name < least.name ? member : least))
   return { size: members.length, name, instance }
-}
-
-/** Returns a positive number if side `a` keeps its entries against side `b`. */
-function compareSides(a: Side, b: Side): number {
-  return a.size - b.size || Number(a.name < b.name) - Number(a.name > b.name)
 }
