@@ -2,6 +2,7 @@
 
 import { patienceMs } from '#support/until.js'
 import { test } from '#tap'
+import { checkReleasedGossip } from './released-gossip.ts'
 import { checkUpgrade, previousFleet } from './rolling-upgrade.ts'
 
 test('a rolling upgrade under load fails no SDK call, and neither loses, resurrects nor repeats a write', {
@@ -9,3 +10,9 @@ test('a rolling upgrade under load fails no SDK call, and neither loses, resurre
 }, async (t) => {
   await checkUpgrade(t, await previousFleet(t))
 })
+
+test(
+  "this build and the previous version accept each other's gossip",
+  { timeout: 10 * patienceMs },
+  checkReleasedGossip,
+)

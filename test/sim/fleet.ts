@@ -147,6 +147,7 @@ export class SimFleet {
         instance,
       },
       fleet: { name: fleet, copies },
+      version: '0.9.0',
       seeds,
       startedAtWallMs: 1e12 + this.now,
       random: this.random,
@@ -467,6 +468,7 @@ export class SimProcess {
   #known(message: PeerMessage): PeerMessage {
     if (!this.hasOldMessages) return this.namesNoTurn ? ({ ...message, readyTurn: undefined } as never) : message
     const newFields = [
+      'version',
       'to',
       'side',
       'keptOutBy',

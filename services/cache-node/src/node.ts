@@ -67,6 +67,7 @@ import { Keyring } from './peers/keyring.ts'
 import { PeerServer } from './peers/peer-server.ts'
 import { Replicator } from './peers/replicator.ts'
 import { PubSub } from './pubsub/pubsub.ts'
+import { release } from './release.ts'
 import { type Counters, newCounters } from './replication/commands/local-execution.ts'
 import type { ReplicationEngine } from './replication/engine.ts'
 import { Executor } from './replication/executor.ts'
@@ -473,6 +474,7 @@ export class CacheNode {
     const membership = this.#core.createMembership({
       self: { name, urls, zone, weight, instance: this.#instance },
       fleet: { name: fleet, copies, grouping: groupingOf(groupingCachesOf(this.config.caches)) },
+      version: release,
       seeds: config.seeds,
       joinTimeoutMs,
       startedAtWallMs: Date.now(),

@@ -41,6 +41,7 @@ const envelope = {
   fleet: fc.string({ unit: 'binary', minLength: 1, maxLength: 20 }),
   copies: fc.integer({ min: 1, max: 9 }),
   fleetIds: fc.array(fc.nat().map(String), { maxLength: 16 }),
+  version: fc.constantFrom('0.9.0', '1.10.2-rc.1+build.5'),
   from: anyMember,
   heartbeat: fc.nat(),
 }

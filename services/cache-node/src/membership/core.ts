@@ -34,6 +34,7 @@ export interface MembershipCoreOptions {
   readonly self: Member
   readonly fleet: { readonly name: string; readonly copies: number; readonly grouping?: number | undefined }
   readonly settings: MembershipSettings
+  readonly version?: string | undefined
   readonly startedAtWallMs?: number
   readonly random: () => number
 }
@@ -41,6 +42,7 @@ export interface MembershipCoreOptions {
 export class MembershipCore {
   readonly settings: MembershipSettings
   readonly fleet: MembershipCoreOptions['fleet']
+  readonly version: string | undefined
   readonly random: () => number
   readonly memberList: MemberList
   readonly lifecycle: Lifecycle
@@ -72,9 +74,10 @@ export class MembershipCore {
   /** The current time in milliseconds. This clock does not advance while the process is paused (see `AwakeClock`). */
   awake = 0
 
-  constructor({ self, fleet, settings, startedAtWallMs = 0, random }: MembershipCoreOptions) {
+  constructor({ self, fleet, settings, version, startedAtWallMs = 0, random }: MembershipCoreOptions) {
     this.settings = settings
     this.fleet = fleet
+    this.version = version
     this.random = random
     this.memberList = new MemberList({ self, membersMax: settings.membersMax, rememberMs: settings.rememberMs })
     this.lifecycle = new Lifecycle(this, startedAtWallMs)

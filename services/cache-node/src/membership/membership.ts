@@ -75,6 +75,8 @@ export interface MembershipOptions {
   readonly self: Pick<Member, 'name' | 'urls' | 'zone' | 'weight' | 'instance'>
   /** The fleet name, the replication factor and the result of `groupingOf`. They must be the same on every node. */
   readonly fleet: { readonly name: string; readonly copies: number; readonly grouping?: number | undefined }
+  /** The version of Ringhold that this node runs, which its messages carry. Default: none. */
+  readonly version?: string
   /** Peer URLs of the seed nodes. A host name may resolve to many addresses, and the list may include this node. */
   readonly seeds: readonly string[]
   /** How long the node looks for other nodes before it starts a fleet by itself, in milliseconds. Default: 15,000. */
@@ -126,6 +128,7 @@ export class Membership {
   constructor({
     self,
     fleet,
+    version,
     seeds,
     joinTimeoutMs = 15_000,
     startedAtWallMs = 0,
@@ -134,7 +137,14 @@ export class Membership {
   }: MembershipOptions) {
     const { name, urls, zone, weight, instance } = self
     const record: Member = { name, urls, incarnation: 1, status: 'joining', zone, weight, instance }
-    const core = new MembershipCore({ self: record, fleet, settings: settingsOf(settings), startedAtWallMs, random })
+    const core = new MembershipCore({
+      self: record,
+      fleet,
+      version,
+      settings: settingsOf(settings),
+      startedAtWallMs,
+      random,
+    })
     const builder = new MessageBuilder(core)
     if (!parsePeerMessage(builder.gossip(name))) {
       throw new TypeError(

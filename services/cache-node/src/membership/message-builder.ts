@@ -37,13 +37,14 @@ export class MessageBuilder {
   }
 
   envelope(): GossipEnvelope {
-    const { fleet, fleetIds, self, lifecycle, heartbeat } = this.#core
+    const { fleet, fleetIds, version, self, lifecycle, heartbeat } = this.#core
     const { name, copies, grouping } = fleet
     return {
       fleet: name,
       copies,
       ...(grouping !== undefined && { grouping }),
       ...(fleetIds.length > 0 && { fleetIds }),
+      ...(version !== undefined && { version }),
       from: lifecycle.announced ?? self,
       heartbeat,
       ...this.#conditions(),
@@ -157,11 +158,12 @@ export class MessageBuilder {
   }
 
   #emptyBytes(): number {
-    const { fleet, fleetIds, self, lifecycle } = this.#core
+    const { fleet, fleetIds, version, self, lifecycle } = this.#core
     const conditions = this.#conditions()
     const groupingBytes = fleet.grouping === undefined ? 0 : jsonBytes({ grouping: fleet.grouping })
+    const versionBytes = version === undefined ? 0 : jsonBytes({ version })
     const ownBytes = memberBytes(lifecycle.announced ?? self) + (conditions ? jsonBytes(conditions) : 0)
-    return emptyBytes + groupingBytes + jsonBytes({ fleetIds }) + jsonBytes(fleet.name) + ownBytes
+    return emptyBytes + groupingBytes + versionBytes + jsonBytes({ fleetIds }) + jsonBytes(fleet.name) + ownBytes
   }
 
   #addRecord(draft: MessageDraft, name: string, reserve: number): boolean {

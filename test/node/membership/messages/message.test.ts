@@ -85,6 +85,16 @@ test('a message with any field out of range is rejected', async (t) => {
   for (const [name, message] of rows) t.equal(parsePeerMessage(afterParsing(message)), undefined, name)
 })
 
+test('every message carries the version in its envelope, and an unreadable one invalidates no message', async (t) => {
+  const [self, fleet] = [memberOf('a'), { name: 'test', copies: 2 }]
+  const core = new MembershipCore({ self, fleet, version: '0.9.0', settings: settingsOf(), random: () => 0.5 })
+  const builder = new MessageBuilder(core)
+  for (const message of [builder.gossip('b'), builder.page('', '').message, builder.probe(memberOf('b'))])
+    t.hasStrict(parsePeerMessage(afterParsing(message)), { version: '0.9.0', from: self })
+  for (const version of [undefined, null, 9, '', 'next', '1.0', ['1.0.0'], '1.0.0\n', '1.0.0-'.padEnd(129, 'x')])
+    t.strictSame(parsePeerMessage(afterParsing({ ...gossipFrom(self), version })), gossipFrom(self), `${version}`)
+})
+
 test('unknown properties and __proto__ are dropped from a message', async (t) => {
   const json = JSON.stringify(gossipFrom(memberOf('node-1')))
   const read = parsePeerMessage(JSON.parse(json.replace('{', '{"__proto__":{"polluted":true},"extra":1,')))
@@ -123,6 +133,7 @@ test('no message exceeds 16 KiB, regardless of the number of members and the cha
     const core = new MembershipCore({
       self,
       fleet: { name: 'ü'.repeat(60), copies: 2 },
+      version: '0.9.0-'.padEnd(128, 'x'),
       settings: settingsOf(),
       random: () => 0.5,
     })

@@ -52,6 +52,8 @@ export interface GossipEnvelope {
   readonly grouping?: number
   /** The fleet IDs that the sender answers to. Absent if it has none yet. */
   readonly fleetIds?: readonly string[]
+  /** The sender's version of Ringhold, such as '0.9.0'. Absent up to version 0.8.0, or if it was unreadable. */
+  readonly version?: string
   readonly from: Member
   readonly heartbeat: number
   /** The link that keeps the sender off the ring, if there is one. See admission.ts. */

@@ -1,6 +1,7 @@
 /**
  * Validates membership messages from peers. A valid message is rebuilt field by field, so unknown properties such as
- * `__proto__` are dropped. If any field is invalid, the whole message is rejected and has no effect.
+ * `__proto__` are dropped. If any field is invalid, the whole message is rejected and has no effect. Only an
+ * unreadable `version` is left out instead, so that a later release can change its format.
  */
 import { type Member, type Status, statuses } from '@ringhold/sdk/membership'
 import { isErrorCode, isFleetId } from '@ringhold/sdk/protocol'
@@ -112,6 +113,7 @@ function envelope(body: Plain, sender: Member | undefined): GossipEnvelope {
     copies: integer(body.copies, 1, 100),
     ...(body.grouping !== undefined && { grouping: integer(body.grouping, 0, 0xffffffff) }),
     ...(body.fleetIds !== undefined && { fleetIds: fleetIds(body.fleetIds) }),
+    ...(isVersion(body.version) && { version: body.version }),
     from: sender !== undefined && isRecordOf(plain(body.from), sender) ? sender : member(body.from),
     heartbeat: count(body.heartbeat),
     ...(body.keptOutBy !== undefined && { keptOutBy: brokenLink(plain(body.keptOutBy)) }),
@@ -123,6 +125,10 @@ function envelope(body: Plain, sender: Member | undefined): GossipEnvelope {
     ...(body.seniority !== undefined && { seniority: seniority(plain(body.seniority)) }),
     ...(body.padding !== undefined && { padding: text(body.padding, messageBytesMax) }),
   }
+}
+
+function isVersion(value: unknown): value is string {
+  return typeof value === 'string' && value.length <= otherCharsMax && /^\d+\.\d+\.\d+([-+][\w.+-]+)?$/.test(value)
 }
 
 function side({ size, name, instance, met }: Plain): Side {
