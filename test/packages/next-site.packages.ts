@@ -22,11 +22,11 @@ const runs = [
   ['next-site', 'classic', 'standalone', 'withRinghold'],
   ['next-site', 'classic', 'start', 'files'],
   ['next-site', 'components', 'start', 'withRinghold'],
-  // With webpack, Next.js 16.5.3 cannot build the classic shop's edge route, even with its own cache.
+  // With webpack, neither version can build the classic shop's edge route, even with its own cache.
   ['next-site', 'components', 'webpack', 'withRinghold'],
   ['next-site', 'components', 'dev', 'withRinghold'],
   ['next', 'classic', 'start', 'withRinghold'],
-  ['next', 'classic', 'webpack', 'withRinghold'],
+  ['next', 'components', 'webpack', 'withRinghold'],
   ['next', 'components', 'standalone', 'withRinghold'],
 ] as const
 
