@@ -218,9 +218,8 @@ export function servingPages(cache: Cache, copies: LocalCopies): PageHandlerClas
         return null
       }
       // Serve a prerendered page even if the invalidation records of its tags could not be read. Rendering the page
-      // again may need input that was available only at build time. A 404 could hide a page that has been published.
-      const isRenderedPage = isPageKey(key) && built.value !== null
-      if (!isRenderedPage && (state === 'unknown' || replacement === 'unknown')) return null
+      // again may need input that was available only at build time. It could also publish a page that the build hid.
+      if (!isPageKey(key) && (state === 'unknown' || replacement === 'unknown')) return null
       const page = unshared(built)
       if (page.value) prerenderedValues.add(page.value)
       return state === 'stale' ? asStale(page) : page

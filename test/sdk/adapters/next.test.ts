@@ -422,7 +422,9 @@ test('a page that was `notFound` in the build is rendered again instead of going
   await onDemand.set(key, null, { cacheControl })
   t.equal(await outcomeOf(key), '404', 'after the page has become `notFound` again')
   t.capture(cache, 'lookup', async () => ({ found: false, reason: 'unreachable' }))
-  t.equal(await outcomeOf('/terms/fr/terms'), 'renders', 'in an outage')
+  t.equal(await outcomeOf('/terms/fr/terms'), '404', 'an outage publishes no page')
+  await cache.clear()
+  t.equal(await outcomeOf(key, onDemand), 'renders', 'nor does it hide one that the process has replaced')
 })
 
 test("a server uses its build's data where the fleet's is absent or older, and never goes back", async (t) => {
