@@ -43,6 +43,8 @@ export function withRinghold<Config extends object>(config: Config, options: Wit
   new LocalCopies(localBytesMax)
   if (useCache !== undefined && typeof useCache !== 'boolean')
     throw badOption(`\`useCache\` must be true or false, not ${String(useCache)}`)
+  // A route that imports next.config gets a bundled copy of this file, which has no folder and configures nothing.
+  if (import.meta.dirname === undefined) return config
   // The handlers load in this process, or in a build's workers, which inherit its variables.
   const passed = JSON.stringify({ name, localBytesMax })
   process.env[optionsVariable] = passed
@@ -75,10 +77,15 @@ function withHandlers(config: CacheConfig, useCache: boolean | undefined, passed
   const sharesUseCache = useCache ?? hasUseCache
   const own = { ...experimental?.cacheHandlers, ...config.cacheHandlers }
   const components = (kind: string) => handlerFile('components', `cacheHandlers.${kind}`, own[kind])
+  const shared = sharesUseCache && {
+    cacheHandlers: { ...own, default: components('default'), remote: components('remote') },
+  }
   return {
     ...config,
     cacheHandler: handlerFile('pages', 'cacheHandler', config.cacheHandler),
-    ...(sharesUseCache && { cacheHandlers: { ...own, default: components('default'), remote: components('remote') } }),
+    ...shared,
+    // Next.js copies the setting from its former place over the new one.
+    ...(experimental?.cacheHandlers && { experimental: { ...experimental, ...shared } }),
     // Other processes could not invalidate an in-process cache. An unshared 'use cache' has no other, and keeps it.
     ...((sharesUseCache || !hasUseCache) && { cacheMaxMemorySize: 0 }),
     // A build in the mode `compile` has no workers to record the options, but its servers get these variables.

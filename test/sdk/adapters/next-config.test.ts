@@ -2,8 +2,9 @@ import { execFile } from 'node:child_process'
 import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
+import { buildSync } from 'esbuild'
 import { createTestFleet } from '#node/testing/test-fleet.js'
 import { withRinghold } from '#sdk/adapters/next.js'
 import { Ringhold } from '#sdk/index.js'
@@ -48,7 +49,18 @@ test('a configuration may be a function, a promise or CommonJS, and keeps its ot
   t.strictSame(await withRinghold(async () => config)(), expected)
   t.strictSame(await withRinghold(Promise.resolve(config)), expected)
   t.strictSame(withRinghold(expected), expected)
+  const former = { experimental: { useCache: true, cacheHandlers: config.cacheHandlers } }
+  t.strictSame(withRinghold(former).experimental.cacheHandlers, expected.cacheHandlers)
   t.strictSame(createRequire(import.meta.url)('@ringhold/sdk/next').withRinghold(config), expected)
+})
+
+test('bundled code can import a configuration that uses `withRinghold`', async (t) => {
+  const entryPoints = [join(dirname(cacheHandler), 'next-config.js')]
+  const options = { bundle: true, write: false, platform: 'node', logLevel: 'silent' } as const
+  const module = { exports: { withRinghold } }
+  const code = buildSync({ entryPoints, ...options }).outputFiles[0]?.text ?? ''
+  new Function('module', 'require', code)(module, createRequire(import.meta.url))
+  t.match(module.exports.withRinghold({ basePath: '/shop' }), { basePath: '/shop' })
 })
 
 test("a handler of one's own is never replaced, and invalid options are refused", async (t) => {
