@@ -1,5 +1,4 @@
 /** Builds the data for a node's topology, statistics, metrics, explain and health endpoints. */
-import { readFileSync } from 'node:fs'
 import { totalmem } from 'node:os'
 import { performance } from 'node:perf_hooks'
 import type { Member, View } from '@ringhold/sdk/membership'
@@ -24,6 +23,7 @@ import type { NoticeCounts } from './operations/notices.ts'
 import { groupType } from './operations/types/values.ts'
 import type { FailedHandshake, FailedHandshakes } from './peers/failed-handshakes.ts'
 import type { PubSub } from './pubsub/pubsub.ts'
+import { release } from './release.ts'
 import type { Counters } from './replication/commands/local-execution.ts'
 import { ttlMsLeft } from './replication/hit-sink.ts'
 import type { Readiness } from './replication/ownership/decide.ts'
@@ -78,11 +78,6 @@ export interface ReadinessSource {
   readonly isServing: boolean
   readonly isReplicated: boolean
   readiness(now: number): Readiness
-}
-
-/** The package version. The relative path works both from the compiled modules and from the bundle. */
-const { version: release } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8')) as {
-  version: string
 }
 
 const ownBootId = bootId()
