@@ -1,8 +1,8 @@
 /** The handler for the results of 'use cache'. */
 import { buffer } from 'node:stream/consumers'
 import type { Cache } from '../cache-type.ts'
+import { outsideRender } from '../tuning/next-stores.ts'
 import { Build, BuildRecorder } from './next-build.ts'
-import { outsideRender } from './next-context.ts'
 import type { LocalCopies } from './next-copies.ts'
 import { FleetEntries } from './next-entries.ts'
 import { type Durations, type MarkerReads, storableKeyOf, TagInvalidations, warn } from './next-tags.ts'

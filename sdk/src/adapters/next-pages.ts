@@ -1,7 +1,7 @@
 /** The handler for pages, route handlers, images, and the results of `fetch` and `unstable_cache`. */
 import type { Cache } from '../cache-type.ts'
+import { outsideRender } from '../tuning/next-stores.ts'
 import { Build, type BuildContext, BuildRecorder, type Lifetime } from './next-build.ts'
-import { outsideRender } from './next-context.ts'
 import type { LocalCopies } from './next-copies.ts'
 import { FleetEntries } from './next-entries.ts'
 import { type Durations, type MarkerReads, storableKeyOf, TagInvalidations } from './next-tags.ts'

@@ -4,7 +4,7 @@
  */
 import type { AsyncLocalStorage } from 'node:async_hooks'
 
-/** Next.js 16 registers the stores of a request and of its render under these global symbols, with its version. */
+/** The undocumented global symbols under which Next.js 16 registers the stores of a request and of its render. */
 const storageName = /^@next\/work(-unit)?-async-storage@/
 
 let storages: AsyncLocalStorage<unknown>[] = []
