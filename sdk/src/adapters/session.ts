@@ -74,8 +74,11 @@ export function sessionStore<Base extends EventEmitter = EventEmitter>(
   if (tags !== undefined && typeof tags !== 'function')
     throw badOption(`\`tags\` must be a function that returns the tags of a session, not ${String(tags)}`)
   const tagsOf = (data: object) => tags && (tags(data) || [])
-  /** Only express-session calls `touch`. @fastify/session saves a new date, and checks the stored one itself. */
-  const isTouched = Boolean(Store)
+  /**
+   * Whether sessions are extended with `touch`, as express-session does. @fastify/session saves a new date instead, and
+   * checks the stored one itself, but its application may call `touch`.
+   */
+  let isTouched = Boolean(Store)
   /** The ID under which each session object was read or saved. */
   const storedIds = new WeakMap<object, string>()
   /**
@@ -176,6 +179,7 @@ export function sessionStore<Base extends EventEmitter = EventEmitter>(
     }
 
     touch(id: string, session: Session, done?: Done): void {
+      isTouched = true
       answer(
         write(id, session, (leftMs) => cache.touch(id, { ttlMs: leftMs })),
         done,

@@ -38,6 +38,15 @@ test("a store for @fastify/session never moves a cookie's date, even if the cloc
   t.strictSame(await promisify(store.all).call(store), [{ cookie, id: 'id' }])
 })
 
+test("a store without `Store` moves a cookie's date if the application calls touch", async (t) => {
+  const store = sessionStore(client.cache('touched'))
+  const endingIn = (ms: number) => ({ cookie: { expires: new Date(Date.now() + ms).toISOString() } })
+  await promisify(store.set).call(store, 'id', endingIn(600_000))
+  await promisify(store.touch).call(store, 'id', endingIn(7_200_000))
+  const { cookie } = await promisify(store.get).call(store, 'id')
+  t.ok(cookie.expires > endingIn(3_600_000).cookie.expires, cookie.expires)
+})
+
 test("an undefined value in BentoCache's config does not override the driver's options", async (t) => {
   const config = { cache: undefined, prefix: undefined } as never
   await bentoDriver({ cache, prefix: 'mine' }).factory(config).set('k', 'v')
