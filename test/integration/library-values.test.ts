@@ -56,6 +56,12 @@ const rows: [name: string, make: () => unknown, json: Outcome, codecs?: Outcome]
     'shared',
   ],
   ['a model with a binary column', () => [model({ key: Uint8Array.of(1) })], 'warned', 'stored'],
+  [
+    'a model that is its own JSON form',
+    () => Object.assign(Object.create({ toJSON: Object.prototype.valueOf }), { key: Uint8Array.of(1) }),
+    'warned',
+    'stored',
+  ],
   ['a model that hides a stream', () => Object.assign(model({ meta: {} }), { file: Readable.from([]) }), 'stored'],
   [
     'a strict proxy',
@@ -192,4 +198,17 @@ test("an application's codec may store a stream whose content it keeps", async (
     await t.rejects(cacheOf(JSON.stringify).set('k', stream), { code: 'RINGHOLD_BAD_VALUE' })
     t.match(await cacheOf(() => '{"body":"a"}').set('k', stream), { stored: true })
   }
+})
+
+test("the value of an application's own MessagePack codec is not searched, because it may have cycles", async (t) => {
+  const { client } = await stage(t, { ...msgpack, encode: () => 'encoded' })
+  let reads = 0
+  const value = {
+    get self(): object {
+      reads++
+      return value
+    },
+  }
+  await client.set('k', value)
+  t.equal(reads, 0)
 })

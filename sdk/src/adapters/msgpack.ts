@@ -15,6 +15,7 @@ import { Buffer } from 'node:buffer'
 import { Decoder, Encoder, ExtData, ExtensionCodec } from '@msgpack/msgpack'
 import { type Codec, msgpackType } from '../codecs/codec.ts'
 import { badValue, type Format, serializableOf } from '../codecs/json.ts'
+import { asBuiltIn } from '../codecs/members.ts'
 import { kindOf, littleEndianOf, typedArrayKinds, typedArrayOf } from '../codecs/typed-arrays.ts'
 
 const extensionCodec = new ExtensionCodec()
@@ -84,7 +85,7 @@ const format: Format = {
   },
 }
 
-export const msgpack: Codec = {
+export const msgpack: Codec = asBuiltIn<Codec>({
   contentType: msgpackType,
   encode(value) {
     const data = serializableOf(value, format)
@@ -92,4 +93,4 @@ export const msgpack: Codec = {
     return encoder.encode(data)
   },
   decode: (bytes) => decoder.decode(bytes),
-}
+})

@@ -305,8 +305,7 @@ function encodedBy(codec: Codec, value: unknown, events: ValueWarner | undefined
   else if (!(encoded instanceof Uint8Array))
     throw badValue("the codec's `encode` must return a well-formed string or a Uint8Array")
   const stored = { value: encoded as Encoded['value'], contentType: codec.contentType }
-  const isBuiltIn = codec.contentType === typedJson.contentType || codec.contentType === msgpackType
-  if (isBuiltIn && events !== undefined) warnOfNestedStreams(events, value)
+  if (events !== undefined) warnOfNestedStreams(events, value, codec)
   if (typeof value === 'object' && isStream(value as object) && keepsOnlyShell(codec, stored)) throw badValue(unread)
   return stored
 }

@@ -9,7 +9,7 @@ import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
 import { isWellFormed, RingholdError } from '../protocol/index.ts'
 import type { Codec } from './codec.ts'
-import { isPlain, tracesOf, type ValueWarner, warnOfJsonLosses } from './members.ts'
+import { asBuiltIn, isPlain, tracesOf, type ValueWarner, warnOfJsonLosses } from './members.ts'
 import { isStream } from './streams.ts'
 import { kindOf, littleEndianOf, type TypedArray, typedArrayKinds, typedArrayOf } from './typed-arrays.ts'
 
@@ -238,11 +238,11 @@ function contentLoss(value: object): string {
  * An object that looks like one of these is wrapped: `{ "$object": { "$date": 5 } }`. Everything else is plain JSON, so
  * any JSON parser can read it.
  */
-export const typedJson: Codec = {
+export const typedJson: Codec = asBuiltIn<Codec>({
   contentType: 'application/vnd.ringhold+json',
   encode: (value) => jsonOf(serializableOf(value, typedFormat)),
   decode: (bytes) => fromTyped(JSON.parse(utf8.decode(bytes))),
-}
+})
 
 const utf8 = new TextDecoder('utf-8', { fatal: true })
 

@@ -38,8 +38,11 @@ export function tracesOf(json: string): Traces {
 
 /** Warns of the typed arrays and streams that a value loses in JSON. */
 export function warnOfJsonLosses(events: ValueWarner, value: unknown, { hasIndex }: Traces): void {
-  visitObjects(value, (member, field) => {
-    if (hasToJson(member)) return hasIndex && !ArrayBuffer.isView(member) ? [member.toJSON(field)] : undefined
+  visitObjects(value, (given, field) => {
+    if (hasToJson(given) && (!hasIndex || ArrayBuffer.isView(given))) return undefined
+    // Like JSON, do not convert the result again, because `toJSON` may return `this`.
+    const member = hasToJson(given) ? given.toJSON(field) : given
+    if (typeof member !== 'object' || member === null) return undefined
     if (!ArrayBuffer.isView(member)) return unlessStream(events, member, field)
     if (!types.isTypedArray(member)) return undefined
     const text = `JSON has turned the ${kindOf(member)} in ${placeOf(field)} into an object with numbered fields. Use the typedJson or msgpack codec, or store Array.from(array).`
@@ -47,8 +50,17 @@ export function warnOfJsonLosses(events: ValueWarner, value: unknown, { hasIndex
   })
 }
 
-/** Warns of the streams in a value that a built-in codec has encoded. */
-export function warnOfNestedStreams(events: ValueWarner, value: unknown): void {
+/** A content type does not tell the built-in codecs from an application's own. Every copy of the SDK knows this mark. */
+const builtIn = Symbol.for('ringhold.builtInCodec')
+
+/** Marks a codec that stores only the fields of a nested stream, and refuses cycles. */
+export function asBuiltIn<T extends object>(codec: T): T {
+  return Object.defineProperty(codec, builtIn, { value: true })
+}
+
+/** Warns of the streams in a value that `codec` has encoded, if that is a built-in one. */
+export function warnOfNestedStreams(events: ValueWarner, value: unknown, codec: object): void {
+  if (!(builtIn in codec)) return
   visitObjects(value, (member, field) =>
     hasToJson(member) || ArrayBuffer.isView(member) ? undefined : unlessStream(events, member, field),
   )
