@@ -122,8 +122,8 @@ export interface RingholdOptions {
   readonly nearCache?: NearCacheOptions | undefined
   /**
    * The codec for objects and BigInts, in every cache that does not set its own. `typedJson` and `msgpack` (from
-   * `@ringhold/sdk/msgpack`) preserve Date, Map, Set and BigInt. A value that cannot be decoded is a miss, and is
-   * emitted as `error`. Default: JSON.
+   * `@ringhold/sdk/msgpack`) preserve Date, Map, Set, BigInt and typed arrays. A value that cannot be decoded is a
+   * miss, and is emitted as `error`. Default: JSON.
    */
   readonly codec?: Codec | undefined
 }
