@@ -25,7 +25,7 @@ interface CacheConfig {
   readonly cacheHandler?: string | undefined
   readonly cacheHandlers?: Record<string, string | undefined> | undefined
   readonly cacheComponents?: boolean | undefined
-  readonly env?: object | undefined
+  readonly env?: Record<string, string | undefined> | undefined
   readonly experimental?: Pick<CacheConfig, 'cacheHandlers' | 'cacheComponents'> & { useCache?: boolean | undefined }
 }
 
@@ -46,14 +46,17 @@ export function withRinghold<Config extends object>(config: Config, options: Wit
   // A route that imports next.config gets a bundled copy of this file, which has no folder and configures nothing.
   if (import.meta.dirname === undefined) return config
   // The handlers load in this process, or in a build's workers, which inherit its variables.
-  const passed = JSON.stringify({ name, localBytesMax })
-  process.env[optionsVariable] = passed
+  process.env[optionsVariable] = JSON.stringify({ name, localBytesMax })
 
   function wrap(inner: unknown): unknown {
     if (typeof inner === 'function') return (...args: unknown[]) => wrap(inner(...args))
     if (typeof inner !== 'object' || inner === null)
       throw badOption(`\`withRinghold\` takes a Next.js configuration, not ${String(inner)}`)
     if ('then' in inner && typeof inner.then === 'function') return inner.then(wrap)
+    // A shared configuration may be wrapped already. Its options stay, unless this call has others.
+    const earlier = JSON.parse((inner as CacheConfig).env?.[optionsVariable] ?? '{}')
+    const passed = JSON.stringify({ name: name ?? earlier.name, localBytesMax: localBytesMax ?? earlier.localBytesMax })
+    process.env[optionsVariable] = passed
     const configured = withHandlers(inner, useCache, passed)
     return process.env.__NEXT_DEV_SERVER && !process.env.RINGHOLD_NODES ? inner : configured
   }

@@ -1,10 +1,13 @@
 /** The handlers that `withRinghold` names. A server creates their client from its own environment variables. */
-import { Ringhold } from '../index.ts'
+import { Ringhold, type RingholdError } from '../index.ts'
 import { unquoted } from '../protocol/addresses.ts'
 import { badOption } from '../protocol/bad-option.ts'
 import { cacheComponentsHandler, cacheHandler } from './next.ts'
 import { isBuilding, optionsVariable, recordedOptions } from './next-build.ts'
 import { cacheNamesOf, type WithRingholdOptions } from './next-config.ts'
+
+/** Marks a process that has logged its error. Next.js bundles a second copy of this file into proxy.js. */
+const hasLogged = Symbol.for('ringhold.next.hasLogged')
 
 /** Returns the options of `withRinghold`. In standalone output, next.config does not run, but the build has them. */
 function passedOptions(): WithRingholdOptions | undefined {
@@ -34,7 +37,9 @@ function cachesOf(options: WithRingholdOptions | undefined) {
   try {
     return configuredCaches(options)
   } catch (error) {
-    console.error(`Ringhold caches nothing for this Next.js server: ${(error as Error).message}`)
+    const reason = (error as RingholdError).facts?.detail ?? error
+    if (!(hasLogged in globalThis)) console.error(`Ringhold caches nothing for this Next.js server: ${reason}`)
+    Object.defineProperty(globalThis, hasLogged, { value: true })
     return unreachableCaches()
   }
 }

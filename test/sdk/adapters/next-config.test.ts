@@ -48,7 +48,8 @@ test('a configuration may be a function, a promise or CommonJS, and keeps its ot
   t.strictSame(withRinghold((phase: string) => ({ ...config, phase }))('build'), { ...expected, phase: 'build' })
   t.strictSame(await withRinghold(async () => config)(), expected)
   t.strictSame(await withRinghold(Promise.resolve(config)), expected)
-  t.strictSame(withRinghold(expected), expected)
+  const named = withRinghold(config, { name: 'shop' })
+  t.strictSame([withRinghold(named), process.env.NEXT_RINGHOLD_OPTIONS], [named, '{"name":"shop"}'], 'wrapped twice')
   const former = { experimental: { useCache: true, cacheHandlers: config.cacheHandlers } }
   t.strictSame(withRinghold(former).experimental.cacheHandlers, expected.cacheHandlers)
   t.strictSame(createRequire(import.meta.url)('@ringhold/sdk/next').withRinghold(config), expected)
@@ -99,6 +100,7 @@ test("a standalone server takes its build's name, unless its variable overrides 
   /** Stores data through the shipped handler in a new process, and returns that process's log. */
   async function store(key: string, env: object): Promise<string> {
     const code = `const { default: Pages } = await import(require('node:url').pathToFileURL(process.argv[1]))
+      await import(new URL('next-from-env.js?copy', require('node:url').pathToFileURL(process.argv[1])))
       await new Pages({ serverDistDir: 'out/server' }).set('${key}', { kind: 'FETCH' })`
     const args = ['-e', `(async () => { ${code} })()`, cacheHandler]
     return (await promisify(execFile)(process.execPath, args, { cwd, env: { ...env } })).stderr
