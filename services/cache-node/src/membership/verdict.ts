@@ -7,7 +7,7 @@
  * The fleet remembers a delete for ten minutes. A node that was away for longer may hold an entry whose delete has been
  * forgotten, and would bring it back. So after an outage of `limitMs` (five minutes), one party must drop its entries.
  * The wrong choice empties the nodes that kept serving. The choice is hard, because every node sees the same thing in
- * any outage: its peers were gone. Its clocks do not settle the matter either. They may stand still while its machine
+ * any outage: its peers were silent. Its clocks do not settle the matter either. They may stand still while its machine
  * is paused, and they may jump although nothing has happened.
  *
  * The cases
@@ -19,7 +19,7 @@
  *      its peers       ────────── miss it ────────────►   other for about as long. The smaller side drops.
  *
  *      this node       ────────┤ paused          ├────►   The whole fleet was paused, as on a laptop. No node was
- *      its peers       ────────┤ paused          ├────►   declared dead, and none has missed a delete. None drops.
+ *      its peers       ────────┤ paused          ├────►   declared dead, and no delete was made. None drops.
  *
  * The three verdicts
  *
@@ -33,16 +33,22 @@
  *
  * Terms
  *
+ *      miss       A node loses a member when it marks it as dead, and misses it until it returns. `goneMs` is that time
+ *                 too, but also counts for a member that has left.
+ *      instance   The ID of one process. A node that restarts keeps its name, and gets a new instance.
+ *      incarnation
+ *                 A number that a process raises to refute its death, so it tells one death from the next.
  *      side       The nodes that reach each other in a partition. A message describes one by its size and its first
  *                 member, whose name sorts first. The larger side wins, and in a tie the one with the first name.
- *      size 0     A node that has just resumed, or has lost no member for long, claims no side. Its side has size 0.
  *      long       At least half of `limitMs`. The sides notice a partition at different times, so if this side finds it
  *                 long, the other may already find it over the limit.
+ *      size 0     A node claims a side only while some member has been dead for long, and not in the `limitMs` after
+ *                 a pause that reached the limit. Otherwise its side has size 0.
  *      meeting    The minute after two sides have made contact. Their nodes then gossip the largest side that they know
  *                 of, marked as `met`, so that the verdict reaches the nodes whose member lists have already merged.
  *
  * A peer's figures may be wrong or out of date, so the assertions concern only this node's own facts. A broken one is
- * reported but not thrown, because an exception could leave the node fenced.
+ * reported but not thrown, because an exception could leave the node fenced (refusing all commands, see fence.ts).
  */
 import { violated } from '@ringhold/sdk/protocol'
 import type { Side } from './messages/message.ts'
@@ -57,13 +63,13 @@ export interface ReportFacts {
   readonly reportedMs: number
   /** Whether the report names an incarnation of this node whose pause it has handled in the last `limitMs`. */
   readonly isOfHandledPause: boolean
-  /** Whether this node has dropped its entries for a pause in the last minute, and has not been declared dead again. */
+  /** Whether this node has dropped its entries for a pause found in the last minute, with no new death since. */
   readonly hasJustDropped: boolean
-  /** Whether this node knows of a recent pause of at least `limitMs`, for which it has not dropped its entries yet. */
+  /** Whether a pause over the limit was found in the last `limitMs`, and this node has not dropped its entries yet. */
   readonly hasPendingPause: boolean
   /** Whether a message of the last minute has shown that its sender has run for much longer than this node. */
   readonly hasFallenBehind: boolean
-  /** The longest time for which this node has itself missed a member that is still dead or has just returned. */
+  /** The longest time for which this node has missed a member that is still dead or has returned in the last minute. */
   readonly missedMs: number
 }
 
@@ -76,15 +82,15 @@ export function verdictOnReport(facts: ReportFacts): ReportVerdict {
   const { limitMs, reportedMs } = facts
   if (facts.hasJustDropped && facts.hasPendingPause) violated('a pause is not both handled and pending')
 
-  // After a short outage, the fleet still remembers every delete that this node has missed.
+  // After a short outage, the fleet still remembers every delete that has not reached this node.
   if (reportedMs < limitMs) return { revealsPause: false, reason: 'short-outage' }
   // Another resumed node can report the same death minutes after this node has rejoined.
   if (facts.isOfHandledPause) return { revealsPause: false, reason: 'handled-pause' }
   // Every peer reports the pause, and one drop answers them all.
   if (facts.hasJustDropped) return { revealsPause: false, reason: 'just-dropped' }
-  // A member that died before the pause must not make it look like a partition, if the peers have clearly run on.
+  // The peers have run on while this node stood still, so it was paused, even if it misses a member that died earlier.
   if (facts.hasFallenBehind) return { revealsPause: true, reason: 'fell-behind' }
-  // If a clock has shown the pause, the deaths in the member list have aged through it, and prove no partition.
+  // A clock has shown the pause and has added it to `missedMs`, so that figure does not prove that this node ran.
   if (facts.hasPendingPause) return { revealsPause: true, reason: 'pause-confirmed' }
   // A node that has missed others for at least half of the time was running, so `verdictOnMeeting` decides.
   if (facts.missedMs >= reportedMs / 2) return { revealsPause: false, reason: 'partition' }
@@ -97,7 +103,7 @@ export interface PauseFacts {
   readonly limitMs: number
   /**
    * The length of a pause that has ended or been revealed in the last minute, or 0. A jump of the wall clock alone
-   * counts only as far as peers have reported this node as down, because the clock may have been set.
+   * counts only as far as peers have reported this node as dead, because the clock may have been set.
    */
   readonly pausedMs: number
   /** How long ago this node learned that peers had declared it dead, or undefined if they have not. */
@@ -116,7 +122,7 @@ export function verdictOnPause({ limitMs, pausedMs, declaredDeadAgoMs }: PauseFa
   if (declaredDeadAgoMs === undefined) return { drops: false, reason: 'not-declared-dead' }
   // A node that has stalled briefly, or was partitioned, is declared dead too.
   if (pausedMs < limitMs) return { drops: false, reason: 'no-long-pause' }
-  // A false death before the whole fleet was paused says nothing about that pause.
+  // This node learned of its death before the pause began, so the whole fleet may have been paused with it.
   if (declaredDeadAgoMs > pausedMs) return { drops: false, reason: 'death-before-pause' }
   // The fleet has gone on without this node, and may have forgotten deletes.
   return { drops: true, reason: 'long-pause' }
@@ -124,7 +130,7 @@ export function verdictOnPause({ limitMs, pausedMs, declaredDeadAgoMs }: PauseFa
 
 /** What one message shows of a partition between its sender and this node. */
 export interface Contact {
-  /** Whether neither the sender nor any member that it shows as running is on this node's side. */
+  /** Whether the message comes from outside: its sender is not live here, and it shows no ring member that is. */
   readonly isApart: boolean
   /** The longest time for which this node has listed a member as dead that the message shows as running. */
   readonly missedMs: number
@@ -143,6 +149,7 @@ export interface MeetingFacts {
   readonly transitMs: number
   readonly contact: Contact
   readonly sender: {
+    /** Whether the sender says that it owns keys, which a node that is still joining does not. */
     readonly isOnRing: boolean
     /** For how long this node has missed the sender, or 0. */
     readonly goneMs: number
@@ -153,28 +160,33 @@ export interface MeetingFacts {
   readonly side: Side | undefined
   /** What this node knows of that side's first member. */
   readonly firstMember: {
-    /** Whether the member list has that very process, live or not. */
+    /** Whether the member list has it under the same instance, live or not. */
     readonly isKnown: boolean
-    /** For how long this node has missed it, or had missed it when it returned just now. Otherwise 0. */
+    /** For how long this node has missed it, or had missed it if it has just arrived. Otherwise 0. */
     readonly goneMs: number
+    /** Whether it has appeared on the ring after a long absence, at most `meetingMs / 2` ago. */
     readonly hasJustArrived: boolean
   }
   /** The members that this node lost together, if the message describes no side and the node has not dropped yet. */
   readonly estimate: Side | undefined
-  /** This node's side. During a meeting, it is the largest side that the node knows of. */
+  /**
+   * This node's side, which still counts the members that it has lost in the last minute. During a meeting, it is
+   * replaced by the largest side that the node has heard of.
+   */
   readonly own: Side
   /** The number of members that are with this node, even if it claims no side. */
   readonly memberCount: number
   /** The age of the oldest death in this node's member list, or 0. */
   readonly oldestDeathMs: number
-  /** Whether this node has dropped its entries for a pause in the last `limitMs`. */
+  /** Whether this node has dropped its entries for a pause found in the last `limitMs`. */
   readonly hasDropped: boolean
-  /** Whether this node has dropped its entries for a pause in the last minute, and has not been declared dead again. */
+  /** Whether this node has dropped its entries for a pause found in the last minute, with no new death since. */
   readonly hasJustDropped: boolean
 }
 
 /** What a message adds to the meeting that this node gossips. */
 export interface MeetingUpdate {
+  /** How long the partition has lasted. */
   readonly apartMs: number
   /** How long ago the sides met. */
   readonly ageMs: number
@@ -227,11 +239,14 @@ export function verdictOnMeeting(facts: MeetingFacts): MeetingVerdict {
 
   const other = comparableSide(facts)
   const order = other && compareSides(other, own)
+  // The message's side loses, or cannot be compared. An order of 0 repeats `own`, and so may prolong the meeting.
   const wouldKeep = side !== undefined && (order === undefined || order < 0)
   const peersApartMs = Math.max(contact.reportedMs, side?.met?.apartMs ?? 0)
+  // A node that has itself missed a member for `limitMs` has seen enough, however long the peers were apart.
   const sawOnlyTheEnd = contact.missedMs > 0 && contact.missedMs < Math.min(peersApartMs / 2, limitMs)
   // A node that has seen only the end of the outage may have been paused, so it must not gossip that its side has won.
   if (wouldKeep && sawOnlyTheEnd) return { drops: false, reason: 'saw-only-the-end' }
+  // A member of this side that has met the other side brings news if it shows members that this node has long missed.
   const forwardsLostMembers = side?.met !== undefined && contact.missedMs >= longMs
   // A member of this side repeats old deaths or a smaller side, which must not start the meeting again.
   if (wouldKeep && !contact.isApart && !forwardsLostMembers) return { drops: false, reason: 'from-own-side' }
@@ -250,9 +265,9 @@ function outcomeOf(facts: MeetingFacts, other: Side | undefined, meeting: Meetin
   if (meeting.apartMs < limitMs) return { drops: false, reason: 'short-partition' }
   // A peer of version 0.6.0 or older describes no side.
   if (facts.side === undefined) return outcomeByEstimate(facts)
-  // The sender has not reported a long absence of this side, so its side may include members of this one.
+  // The sender has not long missed this side, so its size may count members of this side too.
   if (other === undefined) return { drops: false, reason: 'not-comparable' }
-  // This side has won, or the message repeats the winner that this node already knows.
+  // The message's side does not beat `own`: this side has won, or already knows the winner.
   if (meeting.larger === undefined) return { drops: false, reason: 'not-smaller' }
   // Two nodes of one side can count different sizes while a member joins or leaves.
   if (other.instance === own.instance) return { drops: false, reason: 'same-side' }
@@ -260,19 +275,20 @@ function outcomeOf(facts: MeetingFacts, other: Side | undefined, meeting: Meetin
   const outnumbersOther = other.size < facts.memberCount
   // A resumed node that has rejoined empty claims no side, but must not yield to the few nodes that return after it.
   if (facts.hasDropped && outnumbersOther) return { drops: false, reason: 'rejoined-larger-side' }
-  const isWithWinner = own.size > 0 && !contact.isApart
-  // A resumed node has just joined the serving side, which has grown or changed its first member since.
-  if (facts.hasJustDropped && isWithWinner) return { drops: false, reason: 'just-rejoined' }
+  const overlapsOwnSide = own.size > 0 && !contact.isApart
+  // A resumed node has just joined the serving side, and hears from it that it has grown or has a new first member.
+  if (facts.hasJustDropped && overlapsOwnSide) return { drops: false, reason: 'just-rejoined' }
   // Two nodes that claim no side differ only in their names.
   if (other.size === 0) return { drops: false, reason: 'no-side-claimed' }
 
-  // If the other side finds this node's absence over the limit, a long absence of its first member is enough.
+  // The first member is foreign once missed for `limitMs`, or for half of that if the sender has reached the limit.
   const foreignAfterMs = contact.selfReportedMs >= limitMs ? longMs : limitMs
   const wasWithFirstMember = firstMember.isKnown && firstMember.goneMs < foreignAfterMs
-  // This node belongs to the larger side, or was only briefly cut off from it when another node's partition ended.
+  // This node belongs to the larger side, even if it claims no side or was cut off from it for a minute or two.
   if (wasWithFirstMember) return { drops: false, reason: 'was-with-larger-side' }
   // A newcomer that has joined the merged fleet hears of a partition in which it had no part.
   if (lostForMs(facts, other) < longMs) return { drops: false, reason: 'lost-no-member' }
+  // A verdict spreads in seconds, so half of the meeting is ample. A ring member of the other side needs no deadline.
   const isCurrent = meeting.ageMs < facts.meetingMs / 2 || (contact.isApart && facts.sender.isOnRing)
   // An old report may name a first member that has since restarted, and so only seems to be on another side.
   if (!isCurrent) return { drops: false, reason: 'old-meeting' }
@@ -286,7 +302,7 @@ function outcomeByEstimate({ limitMs, contact, estimate, own }: MeetingFacts): M
   const isSmaller = estimate !== undefined && compareSides(estimate, own) > 0
   // The members that this node lost together are the best guess at the other side.
   if (isSmaller) return { drops: true, reason: 'smaller-than-estimate' }
-  // This side has won, or this node has already dropped its entries in this meeting.
+  // This side beats the estimate, or there is none, because this node has resumed or has dropped in this meeting.
   return { drops: false, reason: 'not-smaller-than-estimate' }
 }
 
@@ -299,6 +315,7 @@ function comparableSide(facts: MeetingFacts): Side | undefined {
 
 /** Returns whether a sender that was gone for long has missed this side for less than half of that time. */
 function wasSenderPaused({ limitMs, contact, sender }: MeetingFacts): boolean {
+  // The report on this node comes first, because the sender may have lost another member long before its pause.
   const reportedMs = contact.selfReportedMs || contact.reportedMs
   if (sender.goneMs < limitMs / 2 || reportedMs >= sender.goneMs / 2) return false
   // A sender that reports no death at all may never have known the nodes of this side, if they have started since.
@@ -311,7 +328,7 @@ function meetingOf(facts: MeetingFacts, other: Side | undefined): MeetingUpdate 
   const isLong = shownMs >= facts.limitMs / 2
   const isFirstHand = contact.isApart && isLong
   return {
-    // A partition that the message only reports counts for no longer than this node has itself missed a member.
+    // Without a long death as evidence, the meeting's figure is hearsay, and is capped by what this node has missed.
     apartMs: isLong ? shownMs : Math.min(side?.met?.apartMs ?? 0, lostForMs(facts, other)),
     // The time in transit is added, so that nodes cannot prolong a meeting by repeating it to each other.
     ageMs: side?.met && !isFirstHand ? side.met.ageMs + facts.transitMs : 0,
