@@ -380,7 +380,7 @@ export class SimProcess {
   }
 
   #now(): number {
-    const now = this.clock.now()
+    const now = this.clock.checkedNow()
     const suspendedMs = this.clock.takeSuspectedPause()
     if (suspendedMs > 0) this.perform(this.membership.possibleSuspend(suspendedMs, now))
     return now

@@ -13,7 +13,7 @@ const storedSeeds = [
   [3024, 'another resumed node reports the same death a minute later'],
   [3396, 'the network returns long after the first drop, and a late rumor of death follows'],
   [4129, 'the serving side grows while the resumed nodes return one by one'],
-  [5237, 'a node learns of its death just before its clock shows the pause'],
+  [5237, 'a node is suspended just after it has read its clock, and its death waits in a socket'],
   [5444, 'a late node meets the nodes that have rejoined'],
   [5447, 'a resumed node reports the old death of a node that has rejoined'],
   [7869, 'a node that does not know of its pause first reaches a newcomer'],
@@ -46,6 +46,27 @@ test('a second pause within a minute of a drop empties the node again, whichever
 
 test('a clock step after a drop causes no second drop', async (t) => {
   check(t, 12, 'the node has no live peer when it drops its entries', 'clock step')
+})
+
+test('a death that has waited in a socket does not age by the pause, and empties no serving node', async (t) => {
+  const fleet = runningFleet([...'abc'], { seed: 1, wire: false })
+  const [early, late] = [fleet.process('b'), fleet.process('c')]
+  // The machine is suspended less than a millisecond after a reading of its clock.
+  late.clock.now()
+  for (const node of [early, late]) node.suspend('uptime')
+  fleet.cut(['a'], ['b', 'c'])
+  fleet.run(350_000)
+  early.resume()
+  fleet.run(15_000)
+  late.resume()
+  fleet.run(100_000)
+  fleet.heal()
+  fleet.cut(['c'], ['a', 'b'])
+  fleet.run(85_000)
+  fleet.heal()
+  fleet.run(40_000)
+  const names = fleet.processes.filter((node) => node.happened('drop-entries').length > 0).map(({ name }) => name)
+  t.equal(names.join(''), 'bc')
 })
 
 test('a node that stalls after the whole fleet was paused keeps its entries', async (t) => {

@@ -57,6 +57,16 @@ export class NodeClock {
     return this.at(this.#sources.monotonicMs())
   }
 
+  /**
+   * Like `now`, but compares the clocks even within `compareEveryMs` of the last comparison. Membership needs that,
+   * because a death that it recorded at the time from before a pause would seem to have lasted through the pause.
+   */
+  checkedNow(): number {
+    const monotonicMs = this.#sources.monotonicMs()
+    this.#detectPause(monotonicMs)
+    return monotonicMs + this.#addedMs
+  }
+
   /** Returns the node's time for a fresh reading of the monotonic clock, by adding the time spent suspended. */
   at(monotonicMs: number): number {
     if (monotonicMs - this.#comparedAt >= compareEveryMs) this.#detectPause(monotonicMs)
