@@ -177,7 +177,7 @@ export class Gossiper {
    */
   #now(): number {
     const { clock, membership } = this.#options
-    const now = clock.now()
+    const now = clock.checkedNow()
     const suspendedMs = clock.takeSuspectedPause()
     if (suspendedMs > 0) this.#perform(membership.possibleSuspend(suspendedMs, now))
     return now
