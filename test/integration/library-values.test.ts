@@ -1,4 +1,5 @@
 /** Crosses the codecs with imitations of the values that popular ORMs, HTTP clients and model clients return. */
+import { once } from 'node:events'
 import { IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import { PassThrough, Readable, Writable } from 'node:stream'
@@ -211,4 +212,73 @@ test("the value of an application's own MessagePack codec is not searched, becau
   }
   await client.set('k', value)
   t.equal(reads, 0)
+})
+
+const stale = { ttlMs: 60_000, staleMs: 60_000 }
+type Loader = () => unknown
+/** Calls whose caller does not receive the stream that `load` returns. */
+const unreceived: Record<string, (client: Ringhold, key: string, load: Loader) => Promise<unknown>> = {
+  'a background reload': async (client, key, load) => {
+    await client.set(key, 'old', stale)
+    await client.markStale(key)
+    return client.getOrSet(key, load, stale)
+  },
+  'a rejected refresh': async (client, key, load) => {
+    await client.set(key, 'old')
+    return client.refresh(key, load)
+  },
+  'an aborted call': (client, key, load) => {
+    const controller = new AbortController()
+    return client.getOrSet(key, () => Promise.resolve(controller.abort()).then(load), { signal: controller.signal })
+  },
+  'a load that timed out': (client, key, load) =>
+    client.getOrSet(key, ({ signal }) => once(signal, 'abort').then(load), { loadTimeoutMs: 1 }),
+  'a batch that fails for another key': (client, key, load) =>
+    client.getOrSetMany([key, 'other'], () => [load(), Promise.resolve()]),
+}
+const failing = () => new PassThrough().destroy(new Error('missing'))
+
+test('a stream that no caller receives is closed, and its failure does not end the process', async (t) => {
+  const { client } = await stage(t)
+  const web = (cancel: () => void) => new ReadableStream({ cancel })
+  const kinds: Record<string, (onClose: () => void) => unknown> = {
+    node: (onClose) => new PassThrough().on('close', onClose),
+    failing: (onClose) => failing().on('close', onClose),
+    web,
+    response: (onClose) => new Response(web(onClose)),
+    model: (onClose) => {
+      const controller = new AbortController()
+      controller.signal.onabort = onClose
+      return iterable({ controller })
+    },
+  }
+  for (const [name, call] of Object.entries(unreceived))
+    for (const [kind, make] of Object.entries(kinds)) {
+      let isClosed = false
+      await call(client, `${name} ${kind}`, () => make(() => (isClosed = true))).catch(() => {})
+      t.ok(await until(() => isClosed, `the ${kind} stream of ${name} to close`))
+    }
+})
+
+test('a stream that fails before its caller listens, or in a stored value, does not end the process', async (t) => {
+  const { client } = await stage(t)
+  t.capture(process, 'emitWarning')
+  const [stream] = await client.getOrSetMany<unknown>(['failing', 'text'], () => [failing(), 'text'])
+  await t.rejects(text(stream as Readable), { message: 'missing' })
+  const body = () => new PassThrough({ construct: (done) => done(new Error('missing')) })
+  t.match(await client.getOrSet('nested', () => ({ id: 1, body: body() })), { id: 1 })
+  await t.rejects(
+    client.getOrSetMany(['one'], () => [failing(), failing()]),
+    { code: 'RINGHOLD_BAD_VALUE' },
+  )
+})
+
+test('a stream that a caller has received stays open, even if another loader returns it', async (t) => {
+  const { client } = await stage(t)
+  for (const method of ['getOrSet', 'refresh'] as const) {
+    const stream = await client[method](`open ${method}`, () => Readable.from(['a', 'b']))
+    await client.set('taken', 'old')
+    await t.rejects(client.refresh('taken', () => stream))
+    t.equal(await text(stream), 'ab')
+  }
 })

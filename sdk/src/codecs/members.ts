@@ -9,6 +9,8 @@ import { kindOf } from './typed-arrays.ts'
 /** Prints a warning once for each kind, like a client's events. */
 export interface ValueWarner {
   warn(code: string, message: string, kind: string): void
+  /** Called with each nested stream that is stored without its content. */
+  readonly onStream?: (stream: object) => void
 }
 
 const likelyMistake = 'RINGHOLD_LIKELY_MISTAKE'
@@ -67,21 +69,21 @@ export function warnOfNestedStreams(events: ValueWarner, value: unknown, codec: 
 }
 
 /**
- * Returns whether a value is a stream, or hands one to its reader. Nested class instances are not searched, because a
+ * Returns the streams that a value is, or hands to its reader. Nested class instances are not searched, because a
  * model or a request may lead to the sockets of its client.
  */
-export function holdsStream(value: unknown): boolean {
+export function streamsIn(value: unknown): object[] {
   const seen = new Set<object>()
-  let isFound = false
+  const streams: object[] = []
   visitObjects(value, (member) => {
     if (seen.has(member)) return undefined
     seen.add(member)
-    isFound ||= isReadable(member) || (member === value && isStream(member))
+    if (isReadable(member) || (member === value && isStream(member))) streams.push(member)
     return !ArrayBuffer.isView(member) && (member === value || Array.isArray(member) || isPlain(member))
       ? member
       : undefined
   })
-  return isFound
+  return streams
 }
 
 /** Returns whether a value is a plain object from any realm, or an object without a prototype. */
@@ -92,6 +94,7 @@ export function isPlain(value: object): boolean {
 
 function unlessStream(events: ValueWarner, member: object, field: string): object | undefined {
   if (!isStream(member)) return member
+  events.onStream?.(member)
   const text = `The stream in ${placeOf(field)} was stored without its content. Read the stream first, or leave it out.`
   return void events.warn(likelyMistake, text, 'nested stream')
 }

@@ -1,4 +1,5 @@
 /** Recognizes streams, whose content is not in their fields, and which only one caller can read. */
+import type { Readable } from 'node:stream'
 
 interface Methods {
   readonly toJSON?: unknown
@@ -28,6 +29,32 @@ export function isShell(copy: unknown): boolean {
 export function isReadable(value: object): boolean {
   return isAsyncIterable(value) || (value as { readonly bodyUsed?: unknown }).bodyUsed === false
 }
+
+/** Keeps a failing Node.js stream from ending the process. Its listeners, `pipeline` and `for await` still fail. */
+export function muteStream(value: object): void {
+  try {
+    if (hasPipe(value)) (value as Readable).on('error', ignore)
+  } catch {
+    // An object that only resembles a stream must not fail its load.
+  }
+}
+
+/** Closes a Node.js or web stream, the body of a Response, or a model client's stream, unless it is being read. */
+export function closeStream(value: object): void {
+  try {
+    const { body, bodyUsed, controller } = value as Partial<Response> & { readonly controller?: unknown }
+    const web = bodyUsed === false ? body : (value as ReadableStream)
+    if (hasPipe(value)) {
+      if ((value as Readable).listenerCount('data') === 0) (value as Readable).destroy()
+    } else if (typeof web?.getReader === 'function') web.cancel().catch(ignore)
+    // A model client's stream that emits events reads itself, and would report an abort as an unhandled rejection.
+    else if (controller instanceof AbortController && isStream(value) && !('on' in value)) controller.abort()
+  } catch {
+    // No caller is left to get the error.
+  }
+}
+
+function ignore(): void {}
 
 /** Like `hasPipe`, it reads no missing property, because a strict Proxy would throw. */
 function isAsyncIterable(value: object): boolean {

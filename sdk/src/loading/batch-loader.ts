@@ -6,6 +6,7 @@
  * so the loader is called again with the keys already in the new order, which makes both orders the same.
  */
 import { badValue } from '../codecs/json.ts'
+import { muteStreams } from './loaded-streams.ts'
 
 export interface BatchChecks {
   /** Called before the loader is called a second time. */
@@ -66,7 +67,9 @@ async function callOnce(
   const values = valuesOf(keys, result)
   if (!Array.isArray(result)) return { values, result: result as object }
   const newOrder = newOrderOf(keys, argument) ?? newOrderOf(keys, sorted)
-  return newOrder === undefined ? { values } : { newOrder }
+  if (newOrder === undefined) return { values }
+  muteStreams(result)
+  return { newOrder }
 }
 
 /**
@@ -91,6 +94,7 @@ function strayKeyOf(result: object | undefined, allKeys: readonly string[]): str
 function valuesOf(keys: readonly string[], result: unknown): readonly unknown[] {
   if (Array.isArray(result)) {
     if (result.length === keys.length) return result
+    muteStreams(result)
     throw badValue(`the loader returned ${result.length} values for ${keys.length} keys; return one per key, or a Map`)
   }
   const kind = Object.prototype.toString.call(result)

@@ -55,6 +55,7 @@ import {
   loadMsOf,
   type MissingKey,
 } from './load.ts'
+import { LoadedStreams } from './loaded-streams.ts'
 import { ReadLease } from './read-lease.ts'
 import { type Flight, type LoadFailure, type LoadResult, nextTime, type Reader } from './singleflight.ts'
 
@@ -359,6 +360,8 @@ export interface Reloaded {
 
 /** One call that did not find a fresh value at once. It starts or joins loads, and falls back to stale values. */
 export class Caller {
+  /** The streams of this call's loader. `valuesOf` ends them itself, but the user of `reload` must do so. */
+  readonly streams = new LoadedStreams()
   readonly #request: LoadRequest
   readonly #runtime: Runtime
   /** When the call began, on the logical clock that orders this process's calls and loads. */
@@ -371,12 +374,13 @@ export class Caller {
   #softTimer: Timer | undefined
   #softTimeout: Promise<undefined> | undefined
 
-  constructor(request: Omit<LoadRequest, 'untilMs'>, begunAt: number, job: Job | undefined) {
+  constructor(request: Omit<LoadRequest, 'untilMs' | 'streams'>, begunAt: number, job: Job | undefined) {
     const { context, settings: given, load, isBatch } = request
     // The later steps of a burst's call start in small jobs, but are still part of that burst.
     const settings = job?.isBurst ? { ...given, call: { ...given.call, ...waitingForBursts } } : given
     this.#runtime = context.engine.runtime
-    this.#request = { context, settings, load, isBatch, untilMs: this.#runtime.now() + settings.loadTimeoutMs }
+    const untilMs = this.#runtime.now() + settings.loadTimeoutMs
+    this.#request = { context, settings, load, isBatch, untilMs, streams: this.streams }
     this.#begunAt = begunAt
   }
 
@@ -392,7 +396,7 @@ export class Caller {
         const ending = waits.length === 1 ? this.#wait(waits[0] as LoadWait) : Promise.all(waits.map(this.#wait, this))
         const ended = untilAborted<unknown>(ending, signal)
         await (mayBeNested ? unlessDeadlocked(ended, waits, signal) : ended)
-        if (this.#values.size === keys.length) return this.#values
+        if (this.#values.size === keys.length) break
         unresolved = unresolved.filter(({ key }) => !this.#values.has(key))
         for (const requested of unresolved) {
           // Entering first keeps the key's count of fruitless waits.
@@ -405,7 +409,10 @@ export class Caller {
         signal?.throwIfAborted()
         await readAll(context, settings, reachable, context.near?.findAll(reachable.map(({ command }) => command.key)))
       }
+      this.streams.end(this.#values.values())
+      return this.#values
     } finally {
+      this.streams.end([])
       this.#runtime.clearTimeout(this.#softTimer)
     }
   }

@@ -21,7 +21,8 @@ import { hasAnyTag } from '../call/late-invalidations.ts'
 import type { CallSettings } from '../call-options.ts'
 import { checkSize, copyOfEncoded, type Encoded, encode, jsonType } from '../codecs/codec.ts'
 import { checkAwaited } from '../codecs/json.ts'
-import { holdsStream } from '../codecs/members.ts'
+import type { ValueWarner } from '../codecs/members.ts'
+import { muteStream } from '../codecs/streams.ts'
 import type { Target } from '../commands.ts'
 import type { Engine } from '../engine.ts'
 import {
@@ -42,6 +43,7 @@ import { Alarm } from '../time/deadlines.ts'
 import type { Timer } from '../time/timers.ts'
 import type { Validator } from '../validation/validator.ts'
 import { Lease, renewEveryMs, sendLeases, waitMs } from './lease.ts'
+import { type LoadedStreams, muteStreams } from './loaded-streams.ts'
 import {
   changed,
   type Flight,
@@ -81,6 +83,7 @@ export interface LoadRequest {
   readonly load: (keys: string[], abortable: Abortable) => unknown
   /** The time at which the call stops waiting for other clients and loads the values itself. */
   readonly untilMs: number
+  readonly streams: LoadedStreams
 }
 
 /** A key that has to be loaded. */
@@ -280,7 +283,9 @@ function limitWaitBehindBurst({ context, settings }: LoadRequest, loaded: readon
 
 /** Encodes a loaded value. Throws RINGHOLD_BAD_VALUE if that fails, or if the codec cannot decode the result. */
 function storedFormOf(given: unknown, { codec, events }: Target): Encoded {
-  const encoded = encode(given, { limits: noLimits, codec, events })
+  // No caller gets a nested stream of a stored value, so none can listen for its failure.
+  const warner: ValueWarner = { warn: (...warning) => events?.warn(...warning), onStream: muteStream }
+  const encoded = encode(given, { limits: noLimits, codec, events: warner })
   try {
     if (encoded.contentType === codec?.contentType) copyOfEncoded(encoded, codec)
     return encoded
@@ -301,15 +306,18 @@ async function unencodedOf(
 ): Promise<Loaded[]> {
   const { validator } = request.context
   const { timeoutMs } = request.settings.call
+  const holdsStream = muteStreams(given)
   try {
     // A batch loader that returns promises has not loaded anything yet.
     checkAwaited(given)
     const value = validator === undefined ? given : await validator.outputOfUnstored(load.key, given, { timeoutMs })
-    const result: LoadResult = holdsStream(given)
+    if (holdsStream) request.streams.add(given, value)
+    const result: LoadResult = holdsStream
       ? { type: 'stream', value, by: request }
       : { type: 'unencoded', value, schema: validator?.schema }
     return [unstorable(request, { load, result }, reason)]
   } catch (error) {
+    if (holdsStream) request.streams.add(given)
     fail(request, [load], error, 'loader')
     return []
   }
@@ -354,7 +362,7 @@ async function validOf(request: LoadRequest, validator: Validator, results: read
 }
 
 function callLoader(
-  { context, settings, load }: LoadRequest,
+  { context, settings, load, isBatch, streams }: LoadRequest,
   loads: readonly Load[],
   onTimeout: () => void,
 ): Promise<unknown> {
@@ -367,12 +375,20 @@ function callLoader(
     flight.startedAt = startedAt
     flight.task.delegate = task
   }
+  let running: Promise<unknown> | undefined
   const timeoutDetail = () => {
     task.abandon()
+    const discard = (late: unknown) => {
+      for (const given of isBatch ? (late as unknown[]) : [late]) if (muteStreams(given)) streams.add(given)
+    }
+    running?.then(discard, () => {})
     onTimeout()
     return `the load did not finish within \`loadTimeoutMs\` (${timeoutMs} ms)`
   }
-  const work = (abortable: Abortable) => task.run(() => context.engine.wholeCalls.within(() => load(keys, abortable)))
+  const work = (abortable: Abortable) => {
+    running = task.run(() => context.engine.wholeCalls.within(() => load(keys, abortable)))
+    return running
+  }
   const advice = 'Find out why the loader is slow, or raise `loadTimeoutMs`.'
   return withTimeout(context.engine, work, { timeoutMs, executed: 'no', timeoutDetail, advice })
 }

@@ -60,11 +60,15 @@ export async function refresh<T>(
       if (result !== undefined || engine.runtime.now() >= untilMs) tries++
       loaded = result ?? loaded
       if (loaded !== undefined && found === 'unreachable') break
+    } catch (error) {
+      caller.streams.end([])
+      throw error
     } finally {
       // A refresh keeps waiting for the lease, because concurrent loads would cancel each other.
       loads.leave(reader, true)
     }
   }
+  caller.streams.end([loaded.value])
   return loaded.value as T
 }
 
