@@ -3,9 +3,10 @@
  * loopback requests to a proxy, and can be replaced by a preloaded module.
  *
  *      a loopback address, or TLS files      a direct connection
+ *      any other, with a preloaded module    the global dispatcher, which that module may have configured
  *      any other request                     the proxy of NODE_USE_ENV_PROXY=1, and a direct connection without one
  *
- * Only the request's signal limits the time for connecting and for the response's headers.
+ * Except with a preloaded module, only the request's signal limits the time for connecting and for the headers.
  */
 import { addAbortListener } from 'node:events'
 import type { Socket } from 'node:net'
@@ -36,6 +37,7 @@ type Connector = (...parameters: Parameters<buildConnector.connector>) => Socket
 /** Names the connection in `ringhold clients`. Some firewalls also refuse a request without a User-Agent header. */
 const userAgent = 'ringhold-cli'
 const redirectStatuses = [301, 302, 303, 307, 308]
+const preloadFlag = /(^|[\s"])(-r|--require|--import|--(experimental[-_])?loader)\b/
 
 let tlsNow: () => TlsOptions | undefined = () => undefined
 let client: Promise<HttpClient> | undefined
@@ -76,14 +78,17 @@ async function loadClient(tls: TlsOptions | undefined): Promise<HttpClient> {
     )
   }
   const waiting = new WaitingRequests()
-  const direct = new DirectAgent({ connect: (target, callback) => waiting.connect(connector, target, callback) })
+  const direct = new DirectAgent({
+    connect: (target, callback) => waiting.connect(connector, target, callback),
+    headersTimeout: 0,
+  })
   return async (address, request) => {
     const url = new URL(address)
     const proxy = tls !== undefined || isLoopback(url) ? undefined : await proxyFor(request.signal)
     const headers = { 'user-agent': userAgent, ...request.headers }
     const options = { method: 'GET', ...request, headers, origin: url.origin, path: url.pathname + url.search }
     request.signal.throwIfAborted()
-    const begin = () => untilAborted(send.call(proxy ?? direct, { ...options, headersTimeout: 0 }), request.signal)
+    const begin = () => untilAborted(send.call(proxy ?? direct, options), request.signal)
     const response = await waiting.add(url.host, begin).catch(throwWithCode)
     if (!redirectStatuses.includes(response.statusCode)) return response
     await response.body.dump()
@@ -124,17 +129,19 @@ class WaitingRequests {
   }
 }
 
-/** Returns the dispatcher with which one request reaches a proxy, or undefined if the process uses no proxy. */
+/** Returns the dispatcher for one request to another machine, or undefined if a direct connection does the same. */
 async function proxyFor(signal: AbortSignal): Promise<Dispatcher | undefined> {
   // @ts-expect-error: undici declares types only for its entry point.
   const global = (await partOf(import('undici/lib/global.js'), (undici) => undici)).getGlobalDispatcher()
+  // An agent hides its options, so one that the user has installed looks like a default one.
+  if (preloadFlag.test([...process.execArgv, process.env.NODE_OPTIONS].join(' '))) return global
   // The class may come from the copy of undici in Node.js, so `instanceof` cannot tell. A bundler may number it.
   const { name } = global.constructor
   if (/^Agent\d*$/.test(name)) return undefined
   if (name !== 'EnvHttpProxyAgent') return global
   // The global instance has its own timeouts, and its sockets ignore the request's signal.
   const connect = { signal, timeout: 0 }
-  const options = { connect, proxyTls: connect, requestTls: connect, pipelining: 0 }
+  const options = { connect, proxyTls: connect, requestTls: connect, pipelining: 0, headersTimeout: 0 }
   return new (global.constructor as new (options: object) => Dispatcher)(options)
 }
 

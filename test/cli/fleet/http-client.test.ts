@@ -1,12 +1,18 @@
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
-import { type AddressInfo, createServer as createTcpServer, type Server, type Socket } from 'node:net'
+import {
+  type AddressInfo,
+  createServer as createTcpServer,
+  type LookupFunction,
+  type Server,
+  type Socket,
+} from 'node:net'
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { EnvHttpProxyAgent, ProxyAgent, setGlobalDispatcher } from 'undici'
+import { Agent, EnvHttpProxyAgent, ProxyAgent, setGlobalDispatcher } from 'undici'
 import { isLoopback } from '#cli/fleet/http-client.js'
 import { failureReasonOf, fetchJson, followEvents } from '#cli/fleet/node-api.js'
 import { surveyFleet } from '#cli/fleet/survey.js'
@@ -62,6 +68,16 @@ test('only requests to other machines use the proxy, and none uses the global fe
   t.strictSame(await outcomeAt(await urlOf(t, createServer(empty))), {})
   t.match(await outcomeAt('http://node.test:7001'), /^the proxy responded with status 503; .*NO_PROXY/)
   t.strictSame(tunnels, ['node.test:7001'])
+})
+
+test('an agent that a preloaded module has installed is used with its options', async (t) => {
+  t.intercept(process, 'env', { value: { NODE_OPTIONS: '--require ./agent.cjs' } })
+  const { port } = new URL(await urlOf(t, createServer(empty)))
+  const lookup: LookupFunction = (_host, _options, done) => done(null, [{ address: '127.0.0.1', family: 4 }])
+  for (const Class of [Agent, EnvHttpProxyAgent]) {
+    setGlobalDispatcher(new Class({ connect: { lookup } }))
+    t.strictSame(await outcomeAt(`http://node.test:${port}`), {}, Class.name)
+  }
 })
 
 test('a node is reached on a port that fetch refuses', async (t) => {
