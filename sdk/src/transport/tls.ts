@@ -14,7 +14,8 @@ export type Tls = TlsOptions | ((() => TlsOptions | Promise<TlsOptions>) & { [Na
  * The option as connections use it. Its function settles within the connect timeout, and resolves only with usable options. It
  * returns the same object for as long as the options are the same.
  */
-export type TlsSource = TlsOptions | (() => Promise<TlsOptions>)
+// It has the absent fields of `Tls`, because `StreamLaneOptions` exposes it.
+export type TlsSource = TlsOptions | ((() => Promise<TlsOptions>) & { [Name in keyof TlsOptions]?: never })
 
 /** Validates the option, and throws RINGHOLD_BAD_OPTION if it is invalid. A function is not called yet. */
 export function tlsOf(tls: Tls | undefined): Tls | undefined {
