@@ -4,6 +4,7 @@ import { performance } from 'node:perf_hooks'
 import type { Member, View } from '@ringhold/sdk/membership'
 import { collectionTypeOf, selfChecks, type Topology } from '@ringhold/sdk/protocol'
 import { hash32, type Ring, tokenCount } from '@ringhold/sdk/ring'
+import { leadsTo } from './config/addresses.ts'
 import type { Caches } from './config/caches.ts'
 import type { NodeConfig } from './config/config.ts'
 import { bootId } from './config/machine.ts'
@@ -166,11 +167,12 @@ export function statsOf(node: StatsSource, cache?: string, after?: string): Node
   }
 }
 
-/** Leaves out the live members, which `gossip.brokenLinks` reports. */
-function failedHandshakesOf({ gossiper, view, self }: StatsSource, now: number): FailedHandshake[] {
+/** Leaves out the live members, which `gossip.brokenLinks` reports, and this node, which need not trust itself. */
+function failedHandshakesOf({ gossiper, view, self, config }: StatsSource, now: number): FailedHandshake[] {
   const peers = [...view.values()].filter(({ name }) => name !== self?.name)
   const live = peers.filter(({ status }) => status !== 'dead' && status !== 'left').map(({ urls }) => urls.peer)
-  return (gossiper?.failedHandshakes.list(now) ?? []).filter(({ url }) => !live.includes(url))
+  const isOwn = (url: string) => url === self?.urls.peer || leadsTo(url, config.host, config.peerPort)
+  return (gossiper?.failedHandshakes.list(now) ?? []).filter(({ url }) => !live.includes(url) && !isOwn(url))
 }
 
 function placementOf({ config, ring, machine, self }: StatsSource): NodeStats['placement'] {

@@ -1,7 +1,10 @@
+import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { get } from 'node:https'
+import { connect, createServer } from 'node:net'
 import { totalmem } from 'node:os'
 import { join } from 'node:path'
+import { pipeline } from 'node:stream'
 import { json } from 'node:stream/consumers'
 import type { NodeStats } from '#cli/fleet/node-api.js'
 import { issue } from '#support/certificate-chain.js'
@@ -25,12 +28,16 @@ test('a CA file without the root is named in --check, at the start, in the stati
   t.equal(await check.ended, 0)
   t.match(check.stdout, warning)
 
-  // The seed is the node itself, under another address.
-  const [port, clientPort] = await freePorts(2)
+  // One seed is the node itself, under another address. The other forwards to it, and so looks like another node.
+  const [port, clientPort, otherPort] = await freePorts(3)
+  const forwarder = createServer((socket) => pipeline(socket, connect(Number(port), '127.0.0.1'), socket, () => {}))
+  await once(forwarder.listen(otherPort, '127.0.0.1'), 'listening')
+  t.teardown(() => void forwarder.close())
+  const otherSeed = `https://127.0.0.1:${otherPort}`
   const seeded = {
     RINGHOLD_PORT: String(clientPort),
     RINGHOLD_PEER_PORT: String(port),
-    RINGHOLD_SEEDS: `https://127.0.0.1:${port}`,
+    RINGHOLD_SEEDS: `https://127.0.0.1:${port},${otherSeed}`,
   }
   const node = startProcess(t, {
     env: { ...env, ...seeded, RINGHOLD_PEER_URL: `https://localhost:${port}`, RINGHOLD_JOIN_TIMEOUT_MS: '100' },
@@ -43,7 +50,8 @@ test('a CA file without the root is named in --check, at the start, in the stati
       ).on('error', reject)
     })
   const failure = await until(async () => (await stats()).failedHandshakes?.[0], 'the handshakes fail')
-  t.match(failure, { url: seeded.RINGHOLD_SEEDS, reason: /UNABLE_TO_GET_ISSUER_CERT/ })
+  t.match(failure, { url: otherSeed, reason: /UNABLE_TO_GET_ISSUER_CERT/ })
+  t.equal((await stats()).failedHandshakes?.length, 1, 'the handshakes with itself do not count')
   t.match((await stats()).placement, { machineBytes: totalmem() })
 
   writeFileSync(ca, `# The same certificate.\n${middle.cert}`)

@@ -1,10 +1,11 @@
 /** Derives the URLs that a node advertises from its listen address, and warns if their host names do not resolve. */
 import { lookup } from 'node:dns/promises'
 import { isIPv4 } from 'node:net'
-import { hostname } from 'node:os'
+import { hostname, networkInterfaces } from 'node:os'
 import type { FastifyBaseLogger } from 'fastify'
 import { addressesOf } from '../net/reachability.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
+import { isLocalHost } from './machine.ts'
 import { type ListenAddress, listenFailure } from './start-failures.ts'
 
 const wildcards = new Set(['0.0.0.0', '::', '*'])
@@ -32,6 +33,22 @@ export async function isLoopback(address: ListenAddress): Promise<boolean> {
     return (await lookup(address.host, { all: true })).every((found) => loopback.test(found.address))
   } catch (cause) {
     throw listenFailure(address, cause)
+  }
+}
+
+/** Returns whether a URL with an IP address leads to the listener at the given host and port. */
+export function leadsTo(url: string, host: string, port: number): boolean {
+  const target = new URL(url)
+  if (Number(target.port) !== port) return false
+  if (host === 'localhost') return isLocalHost(target.hostname)
+  const address = target.hostname.replace(/^\[|\]$/g, '')
+  if (!wildcards.has(host)) return address === host
+  if (loopback.test(address)) return true
+  try {
+    return Object.values(networkInterfaces()).some((all) => all?.some((each) => each.address === address))
+  } catch {
+    // A sandbox may forbid listing the network interfaces.
+    return false
   }
 }
 
