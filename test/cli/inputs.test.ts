@@ -5,6 +5,7 @@ import { withSecurityDefaults } from '#cli/local-fleet/fleet-security.js'
 import { lineOf } from '#node/auth/token-list.js'
 import { groupingCachesIn } from '#node/config/caches-variable.js'
 import { configOf } from '#node/config/config.js'
+import { freePorts } from '#support/free-ports.js'
 import { startProcess } from '#support/node-process.js'
 import { test } from '#tap'
 import { addNode } from '../integration/in-process-fleet.ts'
@@ -109,6 +110,9 @@ test('a mistaken setting is logged, and is a notice of doctor that needs an acce
   const both = /RINGHOLD_ZONE.*RINGHOLD_CACHES/s
   const env = { RINGHOLD_NODES: client, RINGHOLD_TOKEN: token, RINGHOLD_STATE_DIR: folder }
   t.match(await called(['doctor', '--strict'], env), { code: 0, stdout: both })
+  const silent = `http://127.0.0.1:${(await freePorts(1))[0]}`
+  const listed = await called(['doctor', '--strict', '--nodes', `${client},${silent}`], env)
+  t.has(listed, { code: 0, stderr: `No node responded at ${silent} (connection refused).\n` })
   t.match(node.stdout, both)
   t.strictSame(await (await fetch(`${client}/readyz`)).json(), { status: 'ready' })
 })

@@ -63,6 +63,7 @@ export async function examine(context: Context, { strict }: DoctorOptions): Prom
   if (strict) findings = strictFindings(findings, evidence)
   const survival = survivalOf(survey, evidence.stats)
   const isHealthy = !findings.some(isProblem)
+  const silent = survey.silentSeeds.map(({ url, silence }) => `No node responded at ${url} (${silence}).`)
   return {
     document: {
       fleet: survey.fleet,
@@ -76,6 +77,7 @@ export async function examine(context: Context, { strict }: DoctorOptions): Prom
       summaryOf(evidence, findings),
       ...survivalSentences(survival),
     ].join('\n'),
+    ...(silent.length > 0 && { note: silent.join('\n') }),
     exitCode: isHealthy ? exitCodes.ok : exitCodes.degraded,
   }
 }

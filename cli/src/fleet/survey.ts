@@ -54,6 +54,8 @@ export interface Survey {
    * the other parts.
    */
   readonly strangers: readonly { readonly url: string; readonly hasSameName: boolean }[]
+  /** The seeds that did not respond and are no member's address, each with the reason. */
+  readonly silentSeeds: readonly Pick<SurveyedMember, 'url' | 'silence'>[]
 }
 
 /** An address at which a survey starts. A plain URL may lead to any fleet. */
@@ -80,7 +82,11 @@ export async function surveyFleet(seeds: readonly Seed[], options: RequestOption
     .filter((answer) => answer.target.node === undefined && !own.includes(answer))
     .filter(({ view, error }) => view !== undefined || isOtherFleet(error))
     .map(({ target, view }) => ({ url: target.url, hasSameName: view?.fleet === identity.fleet }))
-  const survey = { fleet: identity.fleet, identity, members, strangers }
+  const known = new Set([...all.map(({ target }) => target), ...all, ...strangers].map(({ url }) => url))
+  const silentSeeds = answers
+    .filter(({ view, target }) => view === undefined && !known.has(target.url))
+    .map(({ target, silence }) => ({ url: target.url, silence }))
+  const survey = { fleet: identity.fleet, identity, members, strangers, silentSeeds }
   options.onSurvey?.(survey)
   return survey
 }

@@ -17,5 +17,5 @@ export function topologyOf(node: string, statuses: Readonly<Record<string, Statu
 }
 
 export function surveyOf(members: readonly SurveyedMember[]): Survey {
-  return { fleet: 'test', identity: { fleet: 'test' }, members, strangers: [] }
+  return { fleet: 'test', identity: { fleet: 'test' }, members, strangers: [], silentSeeds: [] }
 }
