@@ -3,6 +3,10 @@
 /** The code of the error with which a connection fails if the `tls` function gives it no options. */
 export const tlsFunctionCode = 'ERR_TLS_FUNCTION'
 
+/** A node does not say why it refuses a client certificate. */
+const refusedCertificateAdvice =
+  "If you have set one, its file may lack the intermediate CA, or the node's CA file may lack the root CA."
+
 /** The advice for a failed TLS handshake, by the error code of Node.js. */
 const tlsAdvice: readonly (readonly [code: RegExp, advice: string])[] = [
   [
@@ -17,7 +21,7 @@ const tlsAdvice: readonly (readonly [code: RegExp, advice: string])[] = [
   ],
   [
     /_ALERT_(CERTIFICATE_REQUIRED|UNKNOWN_CA|BAD_CERTIFICATE)$/,
-    'Either the address is a peer port, or the node requires a client certificate from its CA in `tls.cert` and `tls.key`.',
+    `Either the address is a peer port, or the node requires a client certificate from its CA in \`tls.cert\` and \`tls.key\`. ${refusedCertificateAdvice}`,
   ],
   [new RegExp(`^${tlsFunctionCode}$`), 'Make the `tls` function return options such as { ca, cert, key }.'],
 ]
@@ -47,7 +51,7 @@ export function addressAdviceOf(error: unknown, url: string): string | undefined
   if (!/^(UND_ERR_SOCKET|ECONNRESET|EPIPE|HPE_\w+)$/.test(socketCodeOf(error))) return tlsAdviceOf(error)
   // These ports close the connection without a reason, as does a node that stops, so the cause is a guess.
   return url.startsWith('https:')
-    ? 'If the node is running, the address is a peer port, or the node requires a client certificate in `tls.cert` and `tls.key`.'
+    ? `If the node is running, the address is a peer port, or the node requires a client certificate in \`tls.cert\` and \`tls.key\`. ${refusedCertificateAdvice}`
     : 'Check the addresses in `nodes`: each must be the client port of a running node (7001 by default), not a Redis port.'
 }
 
