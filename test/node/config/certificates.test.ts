@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { pino } from 'pino'
 import { makeCertificates } from '#cli/fleet/certificates.js'
 import { Certificates } from '#node/config/certificates.js'
+import { issue } from '#support/certificate-chain.js'
 import tap, { test } from '#tap'
 
 const root = mkdtempSync(join(tmpdir(), 'ringhold-certificates-'))
@@ -137,6 +138,17 @@ test('every form of PEM file that OpenSSL reads is accepted without a warning', 
   }
   for (const [title, change] of Object.entries(forms))
     t.strictSame(warningsOf(new Certificates(write({ ...own, ...change }))), [], title)
+})
+
+test('a CA file without a root does not replace a working one, and does not block a renewal', async (t) => {
+  const paths = write(own)
+  const certificates = new Certificates(paths)
+  const { logger, taken } = recorder()
+  const middle = issue(paths.folder, 'middle', 'ca', issue(paths.folder, 'root', 'ca'))
+  write({ ...renewed, ca: middle.cert }, paths.folder)
+  await certificates.files.reload(logger)
+  t.has(certificates.options, { ca: own.ca, cert: renewed.cert })
+  t.match(taken(), [/^reloaded/, /TLS_CA=\S+ lacks the root CA.*The previous CA stays in use/])
 })
 
 test('a CA that has not signed the certificate is used, with a warning', async (t) => {

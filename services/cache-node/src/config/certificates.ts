@@ -3,8 +3,9 @@
  * and all outgoing peer connections use them. Read `options` for each new connection instead of caching it.
  */
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
+import { caProblemOf } from '@ringhold/sdk/lane'
 import { RingholdError } from '@ringhold/sdk/protocol'
-import { checkTlsFiles, salvagedCa, type TlsFileInfo, validityProblemOf } from './tls-files.ts'
+import { checkTlsFiles, type PemFile, salvagedCa, type TlsFileInfo, validityProblemOf } from './tls-files.ts'
 import { WatchedFiles } from './watched-files.ts'
 
 /** The paths of the PEM files for TLS. */
@@ -65,7 +66,8 @@ export class Certificates {
     // not block a renewal of the certificate.
     const maySalvage = given !== undefined && (this.#facts === undefined || given.text === this.#damagedCa)
     const salvaged = maySalvage ? salvagedCa(cert, given) : undefined
-    const ca = salvaged?.ca ?? given
+    const substitute = salvaged ?? (given && this.#keptCa(given))
+    const ca = substitute?.ca ?? given
     const facts = checkTlsFiles({ cert, key, ca }, this.#wallMs())
     // A certificate outside its validity period never replaces a valid one. The files are tried again at every poll, so
     // a certificate that was issued by a machine with a faster clock takes over as soon as it becomes valid.
@@ -77,9 +79,23 @@ export class Certificates {
     // are not met.
     createSecureContext(options)
     this.#options = options
-    this.#facts = salvaged === undefined ? facts : { ...facts, warnings: [salvaged.warning, ...facts.warnings] }
+    this.#facts = substitute === undefined ? facts : { ...facts, warnings: [substitute.warning, ...facts.warnings] }
     this.#damagedCa = salvaged && given?.text
     for (const listener of this.#listeners) listener()
+  }
+
+  /**
+   * Returns the CA in use and a warning, if that CA works and the given one has no root. Rejecting all files instead
+   * would block the renewals of a single node, which may not need its CA file.
+   */
+  #keptCa(given: PemFile): { ca: PemFile; warning: string } | undefined {
+    const { ca: text } = this.#options
+    if (typeof text !== 'string' || caProblemOf(text, this.#wallMs()) !== undefined) return undefined
+    const problem = caProblemOf(given.text, this.#wallMs())
+    // A root that is not valid yet must be taken, because unchanged files are not read again.
+    if (!problem?.startsWith('lacks the root CA')) return undefined
+    const warning = `${given.variable}=${given.path} ${problem}. The previous CA stays in use until the node restarts`
+    return { ca: { ...given, text }, warning }
   }
 
   #validityProblemOf(facts: TlsFileInfo): string | undefined {
