@@ -84,6 +84,21 @@ test('a node that stalls after the whole fleet was paused keeps its entries', as
   t.strictSame(stalled.happened('drop-entries'), [])
 })
 
+test('a clock step during a stall just after a drop causes no second drop', async (t) => {
+  const fleet = runningFleet([...'abc'], { seed: 1, wire: false })
+  const node = fleet.process('c')
+  node.suspend('wall clock')
+  fleet.run(400_000)
+  node.resume()
+  fleet.run(5_000)
+  node.freeze()
+  fleet.run(10_000)
+  node.setClock(3_600_000)
+  node.thaw()
+  fleet.run(30_000)
+  t.strictSame([node.happened('declared-dead').length, node.happened('drop-entries').length], [2, 1])
+})
+
 test('a partition that spans a pause empties only one side', async (t) => {
   const cases = [
     { seed: 2, apartMs: 400_000, paused: 'abc', emptied: 'a' },

@@ -50,9 +50,9 @@ export class PartitionTracker {
   #wokeAwake = Number.NEGATIVE_INFINITY
   /**
    * Set when this node's machine may have been suspended. `ms` is the possible length of the suspend. `reportedMs` is
-   * how long peers say this node was down.
+   * how long peers say this node was down, in an incarnation above `afterIncarnation`.
    */
-  #possibleSuspend: (Span & { reportedMs: number | undefined }) | undefined
+  #possibleSuspend: (Span & { reportedMs: number | undefined; afterIncarnation: number }) | undefined
   #declaredDeadAt: number | undefined
   /** The last incarnation whose long pause has been handled. Other resumed nodes can report its death much later. */
   #pausedIncarnation = Number.NEGATIVE_INFINITY
@@ -182,7 +182,12 @@ export class PartitionTracker {
 
   /** Records that the machine may have been suspended for `ms`, although the monotonic clock does not show it. */
   possibleSuspend(ms: number): void {
-    this.#possibleSuspend = { ms, at: this.#core.now, reportedMs: undefined }
+    this.#possibleSuspend = {
+      ms,
+      at: this.#core.now,
+      reportedMs: undefined,
+      afterIncarnation: Number.NEGATIVE_INFINITY,
+    }
   }
 
   /**
@@ -190,7 +195,7 @@ export class PartitionTracker {
    * long outage that no local clock showed.
    */
   reportedDown(ms: number, incarnation: number): boolean {
-    if (this.#possibleSuspend !== undefined)
+    if (this.#possibleSuspend !== undefined && incarnation > this.#possibleSuspend.afterIncarnation)
       this.#possibleSuspend.reportedMs = Math.max(this.#possibleSuspend.reportedMs ?? 0, ms)
     const { revealsPause, reason } = verdictOnReport({
       limitMs: this.#core.settings.outageMsMax,
@@ -321,7 +326,14 @@ export class PartitionTracker {
    * That time is counted while the node runs, so it would otherwise outlast a second pause, and hide it.
    */
   #endGrace(): void {
-    if (this.hasJustDropped) this.#wokeAwake = this.#core.awake - healingWindowMs - 1
+    if (!this.hasJustDropped) return
+    this.#wokeAwake = this.#core.awake - healingWindowMs - 1
+    // Peers still gossip the earlier death. Its age must not confirm a step of the wall clock as a second pause.
+    this.#possibleSuspend &&= {
+      ...this.#possibleSuspend,
+      reportedMs: undefined,
+      afterIncarnation: this.#pausedIncarnation,
+    }
   }
 
   /** Returns how much longer a sender has run than this node, or 0 if this node has run at least half as long. */
