@@ -21,8 +21,9 @@ export interface RingholdEvents {
   status: [change: { readonly status: ClientStatus; readonly before: ClientStatus }]
   /**
    * A failure that no call reports, such as a failed topology fetch or one suppressed by `failOpen`. It is never
-   * thrown. Repeats of the same failure on the same node are emitted once every ten seconds; `stats()` counts all of
-   * them. Without a listener, a failure that will not pass by itself prints one process warning.
+   * thrown. Except for most failures of a load, repeats of the same failure on the same node are emitted once every ten
+   * seconds; `stats()` counts all of them. Without a listener, a failure that will not pass by itself prints one process
+   * warning.
    */
   error: [error: RingholdError]
   /** A delete whose failure was hidden by `failOpen` has been queued for a background retry, completed or abandoned. */
