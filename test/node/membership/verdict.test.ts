@@ -152,7 +152,7 @@ test('only the smaller side of a long partition drops its entries', async (t) =>
     ['the winner has started since', firstMember({ isKnown: false, goneMs: 0 }), 'smaller-side'],
     ['the winner has just been merged', { ...forwarded, oldestDeathMs: 0 }, 'smaller-side'],
     [
-      'a newcomer hears of the partition',
+      'a newcomer learns of the partition',
       {
         ...forwardedWith({ reportedMs: outageMs }),
         ...firstMember({ isKnown: false, goneMs: 0, hasJustArrived: false }),

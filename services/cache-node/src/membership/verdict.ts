@@ -7,7 +7,7 @@
  * The fleet remembers a delete for ten minutes. A node that was away for longer may hold an entry whose delete has been
  * forgotten, and would bring it back. So after an outage of `limitMs` (five minutes), one party must drop its entries.
  * The wrong choice empties the nodes that kept serving. The choice is hard, because every node sees the same thing in
- * any outage: its peers were silent. Its clocks do not settle the matter either. They may stand still while its machine
+ * any outage: its peers were silent. Its clocks do not settle the matter either. They may stop while its machine
  * is paused, and they may jump although nothing has happened.
  *
  * The cases
@@ -88,13 +88,13 @@ export function verdictOnReport(facts: ReportFacts): ReportVerdict {
   if (facts.isOfHandledPause) return { revealsPause: false, reason: 'handled-pause' }
   // Every peer reports the pause, and one drop answers them all.
   if (facts.hasJustDropped) return { revealsPause: false, reason: 'just-dropped' }
-  // The peers have run on while this node stood still, so it was paused, even if it misses a member that died earlier.
+  // The peers have run on while this node has not, so it was paused, even if it misses a member that died earlier.
   if (facts.hasFallenBehind) return { revealsPause: true, reason: 'fell-behind' }
   // A clock has shown the pause and has added it to `missedMs`, so that figure does not prove that this node ran.
   if (facts.hasPendingPause) return { revealsPause: true, reason: 'pause-confirmed' }
   // A node that has missed others for at least half of the time was running, so `verdictOnMeeting` decides.
   if (facts.missedMs >= reportedMs / 2) return { revealsPause: false, reason: 'partition' }
-  // A virtual machine whose clocks all stood still has noticed nothing.
+  // A virtual machine whose clocks all stopped has noticed nothing.
   return { revealsPause: true, reason: 'outage-unnoticed' }
 }
 
@@ -171,7 +171,7 @@ export interface MeetingFacts {
   readonly estimate: Side | undefined
   /**
    * This node's side, which still counts the members that it has lost in the last minute. During a meeting, it is
-   * replaced by the largest side that the node has heard of.
+   * replaced by the largest side that the node has learned of.
    */
   readonly own: Side
   /** The number of members that are with this node, even if it claims no side. */
@@ -286,7 +286,7 @@ function outcomeOf(facts: MeetingFacts, other: Side | undefined, meeting: Meetin
   const wasWithFirstMember = firstMember.isKnown && firstMember.goneMs < foreignAfterMs
   // This node belongs to the larger side, even if it claims no side or was cut off from it for a minute or two.
   if (wasWithFirstMember) return { drops: false, reason: 'was-with-larger-side' }
-  // A newcomer that has joined the merged fleet hears of a partition in which it had no part.
+  // A newcomer that has joined the merged fleet learns of a partition in which it had no part.
   if (lostForMs(facts, other) < longMs) return { drops: false, reason: 'lost-no-member' }
   // A verdict spreads in seconds, so half of the meeting is ample. A ring member of the other side needs no deadline.
   const isCurrent = meeting.ageMs < facts.meetingMs / 2 || (contact.isApart && facts.sender.isOnRing)
