@@ -182,7 +182,16 @@ const fastify = { decorate: noop, addHook: (_name: string, hook: () => unknown) 
 await useEntry('./fastify', { ringholdPlugin: [fastify, options], default: [fastify, options] })
 for (const hook of closeHooks) await hook()
 
-const next = await useEntry('./next', { cacheHandler: [cache], cacheComponentsHandler: [cache] })
+const { withRinghold } = entries.get('./next') as Methods
+const next = await useEntry('./next', {
+  cacheHandler: [cache],
+  cacheComponentsHandler: [cache],
+  withRinghold() {
+    withRinghold?.({ cacheComponents: true })
+    // This documented variable carries the options to the workers of Next.js. Nothing else may change.
+    delete process.env.NEXT_RINGHOLD_OPTIONS
+  },
+})
 await use('cacheHandler', new next.cacheHandler(), {
   ...{ get: ['/a'], set: ['/a', { kind: 'FETCH' }], revalidateTag: ['t'], resetRequestCache: [] },
 })
