@@ -39,7 +39,7 @@ export class FreshFolder {
     const filter = (file: string) => !/(node_modules|package-lock\.json|\.tgz)$/.test(file)
     await cp(join(root, folder), path, { recursive: true, filter })
     const selection = workspaces.flatMap((workspace) => ['--workspace', workspace])
-    // The test run has built the packages, and installed.packages.ts checks their `prepack` scripts.
+    // The test run has built the packages, and installed.long.ts checks their `prepack` scripts.
     await unhooked('npm', ['pack', '--ignore-scripts', ...selection, '--pack-destination', path], root)
     const packed = (await readdir(path)).filter((file) => file.endsWith('.tgz'))
     const sdk = packed.find((file) => file.includes('sdk')) as string

@@ -1,6 +1,6 @@
 /**
  * Deliberate bugs, each with the one simulator plan or test file that must catch it (mutation testing). bugs.test.ts
- * checks that CI runs each of those on the unchanged code, and bugs.proof.ts that it fails once the bug is planted.
+ * checks that CI runs each of those on the unchanged code, and proof.long.ts that it fails once the bug is planted.
  */
 import { brokenStream, retriesAcrossClaims, slowLeave, slowSync } from '../sim/replication/join-plans.ts'
 import {

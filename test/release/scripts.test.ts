@@ -1,4 +1,4 @@
-/** Tests setting a version and publishing it, in a copy of the checkout. packages/release.packages.ts tests packing. */
+/** Tests setting a version and publishing it, in a copy of the checkout. packages/release.long.ts tests packing. */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import {

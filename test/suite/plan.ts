@@ -28,7 +28,7 @@ export interface Schedule {
   /** Tests that `npm test` runs whatever they cost. */
   readonly core: readonly string[]
   /**
-   * The steps of `.ci/run`, each with the files that it runs. They cover every file that is not a `.test.ts` file. If
+   * The steps of `.ci/run`, each with the files that it runs. They cover every `.long.ts` file. If
    * several entries name a file, the longest one counts. Only `lint` and `gate` can take `.test.ts` files, and `gate`
    * also runs the slow ones.
    */
@@ -55,8 +55,8 @@ export interface Group {
 /** A mistake in the arguments of a run or in the name of a test file. */
 export class PlanError extends Error {}
 
-/** The kinds that can occur in any folder. Other kinds are named after their folder, as in docker/tls.docker.ts. */
-const commonKinds = ['test', 'long', 'proof']
+/** A `.test.ts` file runs without being listed. A `.long.ts` file runs only in its step, or if it is named. */
+const kinds = ['test', 'long']
 /** The assumed duration of a file that a step lists, until its cost is recorded. */
 const unrecordedLongMs = 180_000
 
@@ -67,7 +67,7 @@ export function testFilesIn(paths: readonly string[]): string[] {
     .filter((path) => /\.\w+\.ts$/.test(path) && !/(^|\/)(dist|node_modules)\/|\.d\.ts$/.test(path))
   return files.sort().map((path) => {
     const file = path.slice(0, -'.ts'.length)
-    if (commonKinds.includes(kindOf(file)) || hasKindOfFolder(file)) return file
+    if (kinds.includes(kindOf(file))) return file
     throw new PlanError(`no command runs test/${path}; end its name in .test.ts, or in .long.ts for a long test`)
   })
 }
@@ -95,10 +95,7 @@ export function stepOf(file: string, schedule: Schedule): string | undefined {
 /** Returns the tests of a folder or file, given by its source path or compiled path. Throws if there are none. */
 export function filesOfArea(files: readonly string[], area: string): string[] {
   const path = posix.normalize(area.replaceAll('\\', '/')).replace(/^test\/(dist\/)?|\/$|\.[jt]s$/g, '')
-  const found = files.filter((file) => {
-    if (file === path) return true
-    return isListed(file, [path]) && (kindOf(file) === 'test' || hasKindOfFolder(file))
-  })
+  const found = files.filter((file) => file === path || isListed(file, [path]))
   if (found.length > 0) return found
   const owner = files.find((file) => kindOf(file) !== 'test' && path.startsWith(`${withoutKind(file)}/`))
   if (owner !== undefined)
@@ -188,8 +185,4 @@ function innermostEntry(file: string, entries: readonly string[]): string | unde
 
 function withoutKind(file: string): string {
   return file.slice(0, file.lastIndexOf('.'))
-}
-
-function hasKindOfFolder(file: string): boolean {
-  return file.startsWith(`${kindOf(file)}/`)
 }

@@ -43,7 +43,7 @@ const example: Schedule = {
 }
 const files = testFilesIn([
   ...['a/new.test.ts', 'a/slow.test.ts', 'a/slower.test.ts', 'a/timers.test.ts', 'a/fake.ts', 'b/c/d.test.ts'],
-  ...['b/bugs.proof.ts', 'long/new.long.ts', 'long/quick.long.ts', 'docker/tls.docker.ts'],
+  ...['b/proof.long.ts', 'long/new.long.ts', 'long/quick.long.ts', 'docker/tls.long.ts'],
   ...['dist/a/deleted.test.js', 'dist/a/deleted.test.d.ts'],
 ])
 
@@ -55,7 +55,7 @@ test('a test runs unless it is recorded as slow, and a file belongs to the step 
   )
   t.strictSame(filesOfStep(files, 'gate', example), ['a/slow.test', 'long/quick.long'])
   t.strictSame(filesOfStep(files, 'long', example), ['long/new.long'])
-  t.equal(stepOf('b/bugs.proof', example), undefined)
+  t.equal(stepOf('b/proof.long', example), undefined)
   t.throws(() => filesOfStep(files, 'gates', example), /there is no step "gates"; use one of test, gate, long, docker/)
   t.throws(() => testFilesIn(['a/new.spec.ts']), /no command runs test\/a\/new\.spec\.ts/)
 })
@@ -80,10 +80,10 @@ test('recording replaces the measured rows, keeps the others, and drops those of
 })
 
 test('an area is a folder or a file in any spelling, and an unknown area is an error', async (t) => {
-  for (const area of ['b', 'b/c/', './test/b', 'b/c/d', 'test/b/c/d.test.ts', 'test/dist/b/c/d.test.js'])
+  for (const area of ['b/c/', './test/b/c', 'b/c/d', 'test/b/c/d.test.ts', 'test/dist/b/c/d.test.js'])
     t.strictSame(filesOfArea(files, area), ['b/c/d.test'], area)
   t.strictSame(filesOfArea(files, 'long'), ['long/new.long', 'long/quick.long'])
-  t.strictSame(filesOfArea(files, 'b/bugs.proof'), ['b/bugs.proof'])
+  t.strictSame(filesOfArea(files, 'b'), ['b/c/d.test', 'b/proof.long'])
   for (const area of ['', 'a/ne', 'a/fake.ts', 'test/dist/a/deleted.test.js'])
     t.throws(() => filesOfArea(files, area), /there are no tests in .*: a, b, docker, long$/, area)
   t.throws(() => filesOfArea(files, 'long/new/app.test.js'), /does not run by itself; name its test, long\/new$/)

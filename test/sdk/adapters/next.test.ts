@@ -64,7 +64,7 @@ const readerPath = 'node_modules/next/dist/server/lib/incremental-cache/file-sys
  * Creates fake build output, and returns the context that Next.js would pass to a cache handler for that build.
  *
  * A stub replaces the file system cache of Next.js. The stub reports every page under /built as prerendered, and tags
- * each page with its key. test/packages/next.packages.ts tests the real file system cache.
+ * each page with its key. test/packages/next.long.ts tests the real file system cache.
  */
 function buildOf(t: Test, files: Record<string, string>) {
   const distDir = mkdtempSync(join(tmpdir(), 'ringhold-next-'))

@@ -1,4 +1,4 @@
-/** Tests what the comparison with Redis (test/redis/pubsub.redis.ts) cannot see: order, failures, access and limits. */
+/** Tests what the comparison with Redis (test/redis/pubsub.long.ts) cannot see: order, failures, access and limits. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pino } from 'pino'

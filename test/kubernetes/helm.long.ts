@@ -1,6 +1,6 @@
 /**
  * Installs deploy/helm with the commands in docs/deploy.md and in the chart's notes, and changes the release under load.
- * It has the same requirements as fleet.kubernetes.ts.
+ * It has the same requirements as fleet.long.ts.
  */
 
 import { until } from '#support/until.js'

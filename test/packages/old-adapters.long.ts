@@ -1,4 +1,4 @@
-/** Tests the pub/sub adapters beside those of older versions. adapters.packages.ts does so for the previous one. */
+/** Tests the pub/sub adapters beside those of older versions. adapters.long.ts does so for the previous one. */
 import { join } from 'node:path'
 import t, { test } from '#tap'
 import { releasedBuild, releases } from '../long/released-build.ts'

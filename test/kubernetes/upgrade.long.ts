@@ -1,6 +1,6 @@
 /**
  * Upgrades a release of the previous version under load, and then undoes a rollout with a wrong secret. Besides the
- * requirements of fleet.kubernetes.ts, the cluster needs the image of the commit `releases.previous`:
+ * requirements of fleet.long.ts, the cluster needs the image of the commit `releases.previous`:
  *
  *     git archive COMMIT | docker build --tag ringhold-node:previous -
  */

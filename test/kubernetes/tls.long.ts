@@ -1,6 +1,6 @@
 /**
  * Deploys deploy/kubernetes-tls with the commands in docs/deploy.md, and uses the fleet from another namespace. It
- * has the same requirements as fleet.kubernetes.ts.
+ * has the same requirements as fleet.long.ts.
  */
 import { X509Certificate } from 'node:crypto'
 import { until } from '#support/until.js'
