@@ -174,9 +174,7 @@ function laneOf(file: string, schedule: Schedule): Lane {
 }
 
 function processOf(file: string, schedule: Schedule): string {
-  return (
-    innermostEntry(file, schedule.ownProcess) ?? (file.includes('/') ? file.slice(0, file.indexOf('/')) : 'project')
-  )
+  return innermostEntry(file, schedule.ownProcess) ?? file.split('/')[0] ?? file
 }
 
 function innermostEntry(file: string, entries: readonly string[]): string | undefined {

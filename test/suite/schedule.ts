@@ -25,16 +25,7 @@ export const schedule: Schedule = {
     'cli/commands/operator-commands',
   ],
   steps: {
-    lint: [
-      'documentation',
-      'limits',
-      'lockfiles',
-      'portability',
-      'purity',
-      'release/sdk-types',
-      'sdk/reference',
-      'tidy',
-    ],
+    lint: ['project', 'release/sdk-types', 'sdk/reference'],
     gate: [
       'comparison/gate',
       'long/examples',

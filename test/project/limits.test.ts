@@ -6,7 +6,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { sep } from 'node:path'
 import ts from 'typescript'
 import { test } from '#tap'
-import { crossings, tuningConstants, userLimits } from './inventory.ts'
+import { crossings, tuningConstants, userLimits } from './limits-inventory.ts'
 
 const root = new URL('../../../', import.meta.url)
 const nodeSources = 'services/cache-node/src/'
@@ -121,13 +121,13 @@ test('every documented limit exists in the source with the documented value', as
 test('every limit on the page for users has the value of its constant', async (t) => {
   const cells = tableLinesIn(read('docs/limits.md')).map((line) => line.split('|').map((cell) => cell.trim()))
   const names = cells.map(([, name]) => name)
-  t.strictSame(names, Object.keys(userLimits), 'inventory.ts and the page have the same limits')
+  t.strictSame(names, Object.keys(userLimits), 'limits-inventory.ts and the page have the same limits')
   for (const [, name = '', value = ''] of cells) t.equal(amountOf(value), constants.get(userLimits[name] ?? ''), name)
 })
 
 test('every documented limit is crossed by a named test', async (t) => {
   const crossed = new Set(Object.values(crossings).flatMap((tests) => Object.values(tests).flat()))
-  t.strictSame([...crossed].sort(), [...documented].sort(), 'inventory.ts and the table have the same limits')
+  t.strictSame([...crossed].sort(), [...documented].sort(), 'limits-inventory.ts and the table have the same limits')
   for (const [file, tests] of Object.entries(crossings)) {
     const names = testNamesIn(read(`test/${file}.test.ts`))
     for (const name of Object.keys(tests)) t.ok(names.includes(name), `${file} has the test "${name}"`)
@@ -139,9 +139,9 @@ test('every constant named ...Max is a documented limit or a tuning constant', a
   const unlisted = [...constants.keys()].filter(
     (id) => id.endsWith('Max') && !documented.includes(id) && !tuning.includes(id),
   )
-  t.strictSame(unlisted, [], 'add these to docs/internals/limits.md, or to tuningConstants in inventory.ts')
+  t.strictSame(unlisted, [], 'add these to docs/internals/limits.md, or to tuningConstants in limits-inventory.ts')
   const obsolete = tuning.filter((id) => !constants.has(id) || documented.includes(id))
-  t.strictSame(obsolete, [], 'remove these from tuningConstants in inventory.ts')
+  t.strictSame(obsolete, [], 'remove these from tuningConstants in limits-inventory.ts')
 })
 
 test('constants are found in every form that the source uses, and malformed rows are noticed', async (t) => {

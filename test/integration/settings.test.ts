@@ -13,8 +13,8 @@ import { type RingholdOptions, settingsOf } from '#sdk/options.js'
 import { Credentials } from '#sdk/transport/credentials.js'
 import { until } from '#support/until.js'
 import { type Test, test } from '#tap'
-import { called } from './cli/ringhold.ts'
-import { endNode } from './node/end-node.ts'
+import { called } from '../cli/ringhold.ts'
+import { endNode } from '../node/end-node.ts'
 
 const mebibyte = 2 ** 20
 const secret = '0123456789abcdef0123456789abcdef'

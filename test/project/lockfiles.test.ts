@@ -3,7 +3,7 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { testedNodeVersions } from '#node/runtime/tuning/v8-flags.js'
 import { test } from '#tap'
-import { unlockedIn } from './lockfiles/install.ts'
+import { unlockedIn } from '../lockfiles/install.ts'
 import {
   manifestOf,
   type NpmLockfile,
@@ -15,7 +15,7 @@ import {
   pipLockfileOf,
   pipProjects,
   root,
-} from './lockfiles/projects.ts'
+} from '../lockfiles/projects.ts'
 
 const advice = 'run `npm run lockfiles` if this fails'
 const npmNames = Object.keys(npmProjects) as NpmProjectName[]
