@@ -3,7 +3,7 @@
  * per scenario to stdout. The exit code is 1 if any check fails.
  */
 import { defaultSeed, giveUp, optionsOf } from './options.ts'
-import { tableOf } from './per-second.ts'
+import { secondsTableOf } from './per-second.ts'
 import { runScenario, type Scenario } from './scenario.ts'
 import { scenarios } from './scenarios/index.ts'
 
@@ -41,7 +41,7 @@ async function runAll(): Promise<boolean> {
   for (const scenario of chosen) {
     log(`\n${scenario.name}: ${scenario.title}`)
     const run = await runScenario(scenario, { isLong: !values.short, seed: Number(values.seed), log })
-    if (run.seconds.length > 0) log(tableOf(run.seconds))
+    if (run.seconds.length > 0) log(secondsTableOf(run.seconds))
     for (const { second, code, why, count } of run.failures)
       log(`${String(second).padStart(6)}  ${count} × ${code}: ${why}`)
     if (run.figures.warnings !== undefined) log(`node warnings: ${JSON.stringify(run.figures.warnings, undefined, 1)}`)

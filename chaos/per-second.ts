@@ -68,7 +68,7 @@ function summaryOf(
 }
 
 /** Formats the summaries as a table with one row per second. */
-export function tableOf(seconds: readonly Second[]): string {
+export function secondsTableOf(seconds: readonly Second[]): string {
   const head = 'second  success   miss  wrong  failed  late ms   p50 ms   p99 ms  unrelated cores'
   const rows = seconds.map(({ second, success, miss, wrong, failed, lateMs, p50Ms, p99Ms, othersCores }) =>
     [

@@ -1,6 +1,6 @@
 /** Runs the short versions of the `npm run chaos` scenarios as tests. */
 
-import { tableOf } from '#chaos/per-second.js'
+import { secondsTableOf } from '#chaos/per-second.js'
 import { runScenario, type Scenario } from '#chaos/scenario.js'
 import t, { test } from '#tap'
 import { seed } from '../seed.ts'
@@ -17,7 +17,7 @@ export function testScenarios(...scenarios: readonly Scenario[]): void {
       for (const { promise, isKept, seen } of run.checks) t.ok(isKept, `${promise}: ${JSON.stringify(seen)}`)
       t.ok(run.checks.length > 0, 'the scenario has checks')
       t.comment(JSON.stringify({ ms: run.ms, ...run.figures }))
-      if (run.seconds.length > 0) t.comment(tableOf(run.seconds))
+      if (run.seconds.length > 0) t.comment(secondsTableOf(run.seconds))
       for (const failure of run.failures) t.comment(JSON.stringify(failure))
     })
   }

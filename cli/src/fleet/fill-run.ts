@@ -37,7 +37,7 @@ export async function fill(plan: FillPlan, { set, onProgress }: FillTarget): Pro
     while (next <= plan.entries) {
       const key = keyOf(plan, next++)
       try {
-        await set(key, contentOf(key, plan.valueBytes))
+        await set(key, fillValueOf(key, plan.valueBytes))
       } catch (error) {
         const code = errorCodeOf(error)
         if (code === undefined) throw error
@@ -61,7 +61,7 @@ export function keyOf({ prefix }: Pick<FillPlan, 'prefix'>, number: number): str
 }
 
 /** Returns a value of the given size that repeats the key, so that each value shows which key it belongs to. */
-export function contentOf(key: string, bytes: number): Uint8Array {
+export function fillValueOf(key: string, bytes: number): Uint8Array {
   const value = Buffer.alloc(bytes)
   if (bytes > 0) value.fill(`${key} `)
   return value

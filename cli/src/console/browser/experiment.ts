@@ -7,7 +7,7 @@ import type { FleetSnapshot, NodeSnapshot } from '../fleet-snapshot.ts'
 import { type Component, el, setText } from './elements.ts'
 import type { Live } from './live.ts'
 import { nodeColumns } from './node-name.ts'
-import { sumOf } from './sums.ts'
+import { metricSumOf } from './sums.ts'
 import { numberColumn, Table } from './table.ts'
 
 const entriesToFill = 5_000
@@ -139,8 +139,8 @@ export function experiment(live: Live): Component<FleetSnapshot> {
     ),
     update: (fleet) => {
       fullest = Math.max(...fleet.nodes.map(({ figures }) => figures?.entries ?? 0))
-      const keys = sumOf(fleet.nodes, ({ entries }) => entries)
-      const copies = sumOf(fleet.nodes, ({ replicas }) => replicas)
+      const keys = metricSumOf(fleet.nodes, ({ entries }) => entries)
+      const copies = metricSumOf(fleet.nodes, ({ replicas }) => replicas)
       setText(total, `${countText(keys)} keys, plus ${countText(copies)} replicas on other nodes`)
       nodes.update(fleet.nodes)
       const seen = awaited.filter(({ isSeen }) => isSeen(fleet))
@@ -153,6 +153,9 @@ export function experiment(live: Live): Component<FleetSnapshot> {
 function isFullyReplicated({ nodes, ring }: FleetSnapshot): boolean {
   return (
     ring !== undefined &&
-    sumOf(nodes, ({ missing, moving, underReplicatedEntries = 0 }) => missing + moving + underReplicatedEntries) === 0
+    metricSumOf(
+      nodes,
+      ({ missing, moving, underReplicatedEntries = 0 }) => missing + moving + underReplicatedEntries,
+    ) === 0
   )
 }

@@ -19,13 +19,13 @@ import {
   hitRatioOf,
   hitRatioPointsOf,
   messageRates,
+  metricSumOf,
   operationsOf,
   percentileNames,
   percentilePointsOf,
   pointsOfAll,
   presentOf,
   spanOf,
-  sumOf,
 } from './sums.ts'
 import { numberColumn, Table, textColumn } from './table.ts'
 
@@ -42,12 +42,12 @@ const figures: readonly (readonly [title: string, of: (fleet: FleetSnapshot) => 
   [
     'Operations',
     ({ nodes }) => {
-      const denials = sumOf(nodes, ({ limiterDenials }) => limiterDenials)
+      const denials = metricSumOf(nodes, ({ limiterDenials }) => limiterDenials)
       const detail = denials === 0 ? 'on keys' : `${countText(denials)} denied by limiters`
-      return [countText(sumOf(nodes, operationsOf)), `per second, ${detail}`]
+      return [countText(metricSumOf(nodes, operationsOf)), `per second, ${detail}`]
     },
   ],
-  ['Messages', ({ nodes }) => [countText(sumOf(nodes, ({ published }) => published)), 'per second, published']],
+  ['Messages', ({ nodes }) => [countText(metricSumOf(nodes, ({ published }) => published)), 'per second, published']],
   ['Gaps', ({ recentGaps }) => [countText(recentGaps), `in the last ${recentMs / 60_000} minutes`]],
   [
     'Hit ratio',
@@ -56,16 +56,16 @@ const figures: readonly (readonly [title: string, of: (fleet: FleetSnapshot) => 
       return [ratioText(ratio), ratio === undefined ? 'no reads' : 'of reads']
     },
   ],
-  ['Keys', ({ nodes }) => [countText(sumOf(nodes, ({ entries }) => entries)), 'in all caches']],
+  ['Keys', ({ nodes }) => [countText(metricSumOf(nodes, ({ entries }) => entries)), 'in all caches']],
   [
     'Memory',
     ({ nodes }) => [
-      bytesText(sumOf(nodes, ({ bytes }) => bytes)),
-      `of ${bytesText(sumOf(nodes, ({ memoryBytesMax }) => memoryBytesMax))}`,
+      bytesText(metricSumOf(nodes, ({ bytes }) => bytes)),
+      `of ${bytesText(metricSumOf(nodes, ({ memoryBytesMax }) => memoryBytesMax))}`,
     ],
   ],
-  ['Under-replicated', ({ nodes }) => [countText(sumOf(nodes, ({ missing }) => missing)), 'ring tokens']],
-  ['Rebalancing', ({ nodes }) => [countText(sumOf(nodes, ({ moving }) => moving)), 'ring tokens']],
+  ['Under-replicated', ({ nodes }) => [countText(metricSumOf(nodes, ({ missing }) => missing)), 'ring tokens']],
+  ['Rebalancing', ({ nodes }) => [countText(metricSumOf(nodes, ({ moving }) => moving)), 'ring tokens']],
 ]
 
 /** The chart options that all latency charts share. */

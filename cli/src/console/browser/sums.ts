@@ -13,14 +13,14 @@ export function operationsOf({ hits, misses, sets, deletes, limiterDenials }: Co
 }
 
 /** Adds up one metric over all nodes that reported statistics. */
-export function sumOf(nodes: readonly NodeSnapshot[], figure: (figures: NodeMetrics) => number): number {
+export function metricSumOf(nodes: readonly NodeSnapshot[], figure: (figures: NodeMetrics) => number): number {
   return nodes.reduce((sum, { figures }) => sum + (figures ? figure(figures) : 0), 0)
 }
 
 /** Returns the combined hit ratio of the nodes, or undefined if there were no reads. */
 export function hitRatioOf(nodes: readonly NodeSnapshot[]): number | undefined {
-  const hits = sumOf(nodes, (figures) => figures.hits)
-  const reads = hits + sumOf(nodes, (figures) => figures.misses)
+  const hits = metricSumOf(nodes, (figures) => figures.hits)
+  const reads = hits + metricSumOf(nodes, (figures) => figures.misses)
   return reads === 0 ? undefined : hits / reads
 }
 

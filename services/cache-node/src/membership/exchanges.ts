@@ -89,7 +89,7 @@ export class Exchanges {
 }
 
 /** Converts the transport's result for a request into the outcome that the sender receives. */
-export function outcomeOf(result: ExchangeResult): ExchangeOutcome {
+export function exchangeOutcomeOf(result: ExchangeResult): ExchangeOutcome {
   if (result.type !== 'reply') return result
   const { message } = result
   if (message.type === 'gossip' || message.type === 'probed') return { type: 'reply', message }

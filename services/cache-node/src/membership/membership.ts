@@ -38,7 +38,7 @@ import { type DetectorCounts, MembershipCore } from './core.ts'
 import { Detector } from './detector.ts'
 import { Disseminator } from './dissemination.ts'
 import type { ExchangeResult, MembershipEffect } from './effect.ts'
-import { outcomeOf } from './exchanges.ts'
+import { exchangeOutcomeOf } from './exchanges.ts'
 import { Fence } from './fence.ts'
 import { groupingMismatch } from './grouping.ts'
 import type { Lifecycle } from './lifecycle.ts'
@@ -377,7 +377,7 @@ export class Membership {
     return this.#handle(now, () => {
       const sent = this.#core.exchanges.take(exchangeId)
       if (!sent) return
-      const outcome = outcomeOf(
+      const outcome = exchangeOutcomeOf(
         result.type === 'reply'
           ? { type: 'reply', message: this.#lifecycle.withFounderJoining(result.message) }
           : result,

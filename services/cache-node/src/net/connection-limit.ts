@@ -112,7 +112,7 @@ export class ConnectionLimit {
     // Close the over-limit connection after a timeout. If the process was paused, `setImmediate` lets a request that
     // arrived during the pause be read first.
     const deadline = setTimeout(() => setImmediate(() => this.#close(socket)), surplusMsMax).unref()
-    this.#surplus.set(socket, { socket, origin: originOf(socket), reason, deadline, isHandled: false })
+    this.#surplus.set(socket, { socket, origin: remoteEndOf(socket), reason, deadline, isHandled: false })
     const { openFiles } = this.#options
     if (this.#surplus.size > openFiles.surplusPerPort || (this.#surplus.size > 1 && openFiles.isForFiles(socket)))
       this.#close(this.#surplus.keys().next().value as Socket)
@@ -130,7 +130,7 @@ export class ConnectionLimit {
 
   #find(socket: Socket): SurplusConnection | undefined {
     if (this.#surplus.size === 0) return undefined
-    const origin = originOf(socket)
+    const origin = remoteEndOf(socket)
     return this.#surplus.get(socket) ?? [...this.#surplus.values()].find((surplus) => surplus.origin === origin)
   }
 
@@ -167,6 +167,6 @@ export class ConnectionLimit {
 }
 
 /** Returns a connection's remote address and port as one string. */
-export function originOf({ remoteAddress, remotePort }: Socket): string {
+export function remoteEndOf({ remoteAddress, remotePort }: Socket): string {
   return `${remoteAddress} ${remotePort}`
 }

@@ -15,7 +15,7 @@ import { compileSchemasLazily } from './lazy-schemas.ts'
 import {
   answerProblems,
   answerUnknownRoutes,
-  codedError,
+  codedHttpError,
   type ProblemReply,
   parserError,
   problemReply,
@@ -110,7 +110,7 @@ export function newListener(options: ListenerOptions): FastifyInstance {
     return503OnClosing: false,
     // Errors from Fastify's router bypass the hooks and the error handler, so they are converted here.
     frameworkErrors: (error, request, reply) => {
-      sendProblem(reply, codedError(error, request.url), self)
+      sendProblem(reply, codedHttpError(error, request.url), self)
     },
     clientErrorHandler: async (error, socket) => {
       const pending = lastReplyOf(socket)

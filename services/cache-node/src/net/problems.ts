@@ -69,7 +69,7 @@ export function rawProblem(error: RingholdError, self: string): Buffer {
 /** Installs an error handler that answers with problem details and logs internal errors. */
 export function answerProblems(app: FastifyInstance, self: string): void {
   app.setErrorHandler<Error>((raised, request, reply) => {
-    const error = codedError(raised, request.url)
+    const error = codedHttpError(raised, request.url)
     if (error.code === 'RINGHOLD_INTERNAL')
       request.log.error({ err: raised, ...traceOf(request.raw) }, 'a request failed')
     return sendProblem(reply, error, self)
@@ -80,7 +80,7 @@ export function answerProblems(app: FastifyInstance, self: string): void {
  * Converts any error to a RingholdError. Fastify's client errors get the matching code, and unknown errors become
  * RINGHOLD_INTERNAL.
  */
-export function codedError(raised: Error, url: string): RingholdError {
+export function codedHttpError(raised: Error, url: string): RingholdError {
   if (raised instanceof RingholdError) return raised
   const { code, statusCode = 500, message, validation, validationContext } = raised as Partial<FastifyError> & Error
   switch (code) {

@@ -12,7 +12,7 @@ import type { TLSSocket } from 'node:tls'
 import type { Certificates } from '../config/certificates.ts'
 import { useSmallTlsWrites } from '../runtime/tuning/small-tls-writes.ts'
 import { tcpSockets } from './abort-socket.ts'
-import { originOf } from './connection-limit.ts'
+import { remoteEndOf } from './connection-limit.ts'
 import { PlaintextConnections } from './plaintext.ts'
 
 export interface TlsOptions {
@@ -56,12 +56,12 @@ export function newTlsServer(options: TlsServerOptions, listener: RequestListene
   }
   server.prependListener('secureConnection', useSmallTlsWrites)
   server.on('secureConnection', (socket) => {
-    const tcp = handshaking.get(originOf(socket))
+    const tcp = handshaking.get(remoteEndOf(socket))
     if (tcp !== undefined) tcpSockets.set(socket, tcp)
-    handshaking.delete(originOf(socket))
+    handshaking.delete(remoteEndOf(socket))
   })
   server.removeAllListeners('connection').on('connection', (socket: Socket) => {
-    const origin = originOf(socket)
+    const origin = remoteEndOf(socket)
     handshaking.set(origin, socket)
     socket.once('close', () => handshaking.delete(origin))
     const giveUp = () => socket.destroy()

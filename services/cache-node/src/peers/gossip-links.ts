@@ -9,7 +9,7 @@ import type { BufferPool } from '../memory/buffer-pool.ts'
 import type { GossipProtocol } from './gossip-protocol.ts'
 import type { Keyring } from './keyring.ts'
 import { PeerLink } from './peer-link.ts'
-import { failureOf } from './rejection.ts'
+import { exchangeFailureOf } from './rejection.ts'
 
 export interface GossipLinksOptions {
   readonly protocol: GossipProtocol
@@ -77,7 +77,8 @@ export class GossipLinks {
       connectTimeoutMs,
       onCompleted: (id, outcome) => {
         if (outcome.type !== 'failed') lastProblem = undefined
-        if (!this.#isDestroyed) onCompleted(id, lastProblem ? failureOf(lastProblem, peerUrl) : outcome, peerUrl)
+        if (!this.#isDestroyed)
+          onCompleted(id, lastProblem ? exchangeFailureOf(lastProblem, peerUrl) : outcome, peerUrl)
       },
       onLost: () => {
         if (!this.#retired.includes(link)) onLost(peerUrl)

@@ -14,7 +14,7 @@ const probeTimeoutMs = 2_000
 const detailCharsMax = 300
 
 /** Classifies the error with which a connection to a peer failed. */
-export function failureOf(problem: NodeJS.ErrnoException, peerUrl: string): ExchangeFailure {
+export function exchangeFailureOf(problem: NodeJS.ErrnoException, peerUrl: string): ExchangeFailure {
   if (problem.syscall === 'getaddrinfo') return { type: 'failed', isUnresolved: true }
   if (problem instanceof RingholdError) {
     const { code, facts } = problem

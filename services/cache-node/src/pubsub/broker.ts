@@ -20,7 +20,7 @@ import {
   isQuery,
   type Progress,
 } from './exchange.ts'
-import { slotOf } from './interest.ts'
+import { interestSlotOf } from './interest.ts'
 import { awaitsKeyspaceNotifications } from './keyspace.ts'
 import {
   checkName,
@@ -140,7 +140,7 @@ export class Broker {
     const { origin } = this.#options
     const sequence = ++this.#sequence
     const message: Message = { channel, payload, contentType, isSharded, publisher, term, origin, sequence }
-    const slot = slotOf(isSharded ? 'shard' : 'channel', channel)
+    const slot = interestSlotOf(isSharded ? 'shard' : 'channel', channel)
     const operation = new Operation(({ count }) => done(count))
     for (const peer of this.#peers.values()) {
       if (!peer.interest.wants(message, slot)) peer.skippedThrough = sequence

@@ -18,7 +18,7 @@ const mix = (hash: number, byte: number): number => Math.imul(hash ^ byte, 0x010
 const fold = (hash: number): number => (hash ^ (hash >>> 19)) & (half - 1)
 
 /** Returns the slot of a channel, or of a pattern's literal prefix. */
-export function slotOf(kind: Kind, name: string): number {
+export function interestSlotOf(kind: Kind, name: string): number {
   const length = kind === 'pattern' ? Math.min(name.length, hashedPrefixBytes) : name.length
   let hash = kind === 'shard' ? ~basis : basis
   for (let at = 0; at < length; at++) hash = mix(hash, name.charCodeAt(at))

@@ -2,7 +2,7 @@
 import { channelBytesMax } from '@ringhold/sdk/protocol'
 import { Glob } from '../scans/glob.ts'
 import { covers, type Grants } from './grants.ts'
-import { slotOf } from './interest.ts'
+import { interestSlotOf } from './interest.ts'
 
 /** The most comparisons of one pattern with one channel. Only a pattern that backtracks a lot needs this many. */
 export const patternStepsMax = 4_096
@@ -45,9 +45,9 @@ export class Pattern {
   /** Returns the slots (interest.ts) of the channels that can match, narrowed to those that the grants cover. */
   slotsWithin(grants: Grants): number[] {
     const { prefix } = this.#glob
-    if (grants.some((grant) => grant.isPrefix && covers(grant, prefix))) return [slotOf('pattern', prefix)]
+    if (grants.some((grant) => grant.isPrefix && covers(grant, prefix))) return [interestSlotOf('pattern', prefix)]
     const narrower = grants.filter(({ name }) => name.startsWith(prefix))
-    return narrower.map(({ name, isPrefix }) => slotOf(isPrefix ? 'pattern' : 'channel', name))
+    return narrower.map(({ name, isPrefix }) => interestSlotOf(isPrefix ? 'pattern' : 'channel', name))
   }
 }
 

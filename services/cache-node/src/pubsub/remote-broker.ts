@@ -167,9 +167,9 @@ export class RemoteBroker {
   enqueue(item: Item, operation: Operation): void {
     const { isAwaited } = this
     if (this.#hasLeft || (!isAwaited && isQuery(item))) return
-    if (!isAwaited && this.queuedBytes + bytesOf(item) > backlogBytesMax) this.#dropQueue()
+    if (!isAwaited && this.queuedBytes + itemBytesOf(item) > backlogBytesMax) this.#dropQueue()
     this.#queue.push({ item, operation: isAwaited ? operation.addPart() : undefined })
-    this.queuedBytes += bytesOf(item)
+    this.queuedBytes += itemBytesOf(item)
     if (!isQuery(item)) this.queuedThrough = item.sequence
   }
 
@@ -275,7 +275,7 @@ export class RemoteBroker {
   audit(sequence: number): void {
     let [bytes, last] = [0, this.lostThrough]
     for (const { item } of this.#queue) {
-      bytes += bytesOf(item)
+      bytes += itemBytesOf(item)
       if (isQuery(item)) continue
       if (item.sequence <= last || item.sequence > this.queuedThrough)
         violated('queued messages are in order, between lostThrough and queuedThrough')
@@ -304,7 +304,7 @@ export class RemoteBroker {
     let bytes = 0
     for (const { item } of this.#queue) {
       items.push(item)
-      bytes += bytesOf(item)
+      bytes += itemBytesOf(item)
       if (bytes >= batchBytes || (isQuery(item) && item.name === undefined)) break
     }
     return items
@@ -312,7 +312,7 @@ export class RemoteBroker {
 
   #finishItems({ counts, names }: ExchangeReply, count: number): void {
     for (const [at, { item, operation }] of this.#queue.splice(0, count).entries()) {
-      this.queuedBytes -= bytesOf(item)
+      this.queuedBytes -= itemBytesOf(item)
       if (operation === undefined) continue
       operation.count += counts[at] as number
       if (operation.names !== undefined) for (const name of names) operation.names.add(name)
@@ -385,6 +385,6 @@ export class RemoteBroker {
 }
 
 /** Returns the memory that an item takes in a queue. */
-export function bytesOf(item: Item): number {
+export function itemBytesOf(item: Item): number {
   return 192 + (isQuery(item) ? (item.name?.length ?? 0) : item.channel.length + item.payload.length)
 }

@@ -9,7 +9,7 @@
 import { RingholdError, violated } from '@ringhold/sdk/protocol'
 import { subscriptionBytesMax, subscriptionReserveBytes } from '../memory/sizes.ts'
 import { anyCovers, type Grants, unrestrictedGrants } from './grants.ts'
-import { slotOf } from './interest.ts'
+import { interestSlotOf } from './interest.ts'
 import { checkName, type Kind, kinds, type Message, type Subscriber } from './message.ts'
 import { Pattern } from './pattern.ts'
 
@@ -381,7 +381,7 @@ export class Subscriptions {
 const noNames: ReadonlySet<string> = new Set()
 
 function slotsOf({ pattern, share }: Topic, kind: Kind, name: string): number[] {
-  return pattern?.slotsWithin(share.grants) ?? [slotOf(kind, name)]
+  return pattern?.slotsWithin(share.grants) ?? [interestSlotOf(kind, name)]
 }
 
 /** The totals that an audit has recomputed. */

@@ -9,7 +9,7 @@ import type { Protocol } from '../operations/wire/reply.ts'
 import type { Request } from '../operations/wire/request.ts'
 import type { Access } from './access.ts'
 import { Call, type ClientState, type RedisCommand, type Transaction } from './commands/command.ts'
-import { cachesOf, defaultDatabase } from './commands/databases.ts'
+import { cachesOfCall, defaultDatabase } from './commands/databases.ts'
 import { workOf } from './commands/each-key.ts'
 import { asOneCall } from './commands/group-calls.ts'
 import { changesSubscriptions, checkChannels, checkMode } from './commands/pubsub.ts'
@@ -142,7 +142,7 @@ export class Client implements ClientState {
       this.access.check({ type, cache: call.cache })
       return this.access.admits(Math.ceil((request.count - 1) / keyStep))
     }
-    const caches = cachesOf(call)
+    const caches = cachesOfCall(call)
     for (const cache of caches) this.access.check({ type, cache })
     return this.access.admits(caches.length)
   }

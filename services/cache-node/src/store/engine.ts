@@ -6,7 +6,7 @@
 import { missingType, type Version } from '@ringhold/sdk/protocol'
 import type { CacheState } from './cache-names.ts'
 import { ContentTypes, freshOf, inlineType, marked, tagged, tagsHeadBytes } from './content-types.ts'
-import { checksumOf, EntryTable, type EntryTableOptions } from './entry-table.ts'
+import { digestChecksumOf, EntryTable, type EntryTableOptions } from './entry-table.ts'
 import { EvictionHistory } from './eviction/eviction-history.ts'
 import { OwnShare } from './eviction/own-share.ts'
 import { isWithinShare } from './eviction/reservations.ts'
@@ -164,7 +164,7 @@ export class StoreEngine {
     counters.evictions++
     this.evictionHistory.note(hash, 'retired', counters.entries)
     if (!this.roles.areKnown) return
-    this.evictionThresholds.note({ hash, checksum: checksumOf(cache, key) }, version + 1, token, this.now)
+    this.evictionThresholds.note({ hash, checksum: digestChecksumOf(cache, key) }, version + 1, token, this.now)
     const location = { token, cache: cache.name, key: new Uint8Array(key.bytes.subarray(key.from, key.to)) }
     if (this.evicted.isFull) this.evicted.skip()
     else this.evicted.add({ location, version, role: this.roles.coordinates(token) ? 'coordinator' : 'replica' })
@@ -257,7 +257,7 @@ export class StoreEngine {
 
   /** Returns the key's 64-bit fingerprint. */
   fingerprintOf(cache: CacheState, key: KeyRange, hash: number): KeyFingerprint {
-    return { hash, checksum: checksumOf(cache, key) }
+    return { hash, checksum: digestChecksumOf(cache, key) }
   }
 
   /**

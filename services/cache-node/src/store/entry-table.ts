@@ -188,7 +188,7 @@ export class EntryTable {
     this.index.add(draft.token, tagOf(draft.token, draft.hash), address)
     if (draft.expiresAt !== undefined) this.wheel.add(address)
     const cache = this.names.of(draft.cache)
-    const checksum = checksumOf(cache, draft.key)
+    const checksum = digestChecksumOf(cache, draft.key)
     this.digests.add(draft.token, checksum, draft.version)
     if (draft.log === tombstones) this.tombstoneDigests.add(draft.token, checksum, draft.version)
     this.#updateCounters(address, cache, 1)
@@ -209,7 +209,7 @@ export class EntryTable {
     if (!hasSameLayout) return false
     const isResized = head.valueLength !== draft.valueLength
     if (isResized && (ranges === undefined || !this.#resize(address, draft))) return false
-    const checksum = checksumOf(this.names.of(draft.cache), draft.key)
+    const checksum = digestChecksumOf(this.names.of(draft.cache), draft.key)
     this.digests.remove(draft.token, checksum, head.version)
     this.digests.add(draft.token, checksum, draft.version)
     this.unauditedChanges++
@@ -376,7 +376,7 @@ export class EntryTable {
 }
 
 /** Returns the checksum that represents a key in the digests that anti-entropy repair compares. */
-export function checksumOf(cache: CacheState, { bytes, from, to }: ByteRange): number {
+export function digestChecksumOf(cache: CacheState, { bytes, from, to }: ByteRange): number {
   return keyChecksum(cache.checksum, bytes, from, to - from)
 }
 

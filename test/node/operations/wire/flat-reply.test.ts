@@ -2,14 +2,14 @@ import { FrameWriter } from '@ringhold/sdk/protocol'
 import { CommandError } from '#node/operations/wire/errors.js'
 import { flatten } from '#node/operations/wire/flat-reply.js'
 import { decodeResult, encodeResult, resultBytes } from '#node/operations/wire/program.js'
-import { bytesOf, encode, ok, type Protocol, Replies, type Reply } from '#node/operations/wire/reply.js'
+import { encode, ok, type Protocol, Replies, type Reply, replyBytesMaxOf } from '#node/operations/wire/reply.js'
 import { test } from '#tap'
 
 /** Returns what a client receives for a reply that has travelled in the result of an operation. */
 function received(reply: Reply, protocol: Protocol): string {
   const flat = flatten(reply, protocol, { work: 0 })
   const decoded = new Replies(decodeResult(encodeResult([flat], resultBytes(flat))))
-  const writer = new FrameWriter(bytesOf(decoded))
+  const writer = new FrameWriter(replyBytesMaxOf(decoded))
   encode(writer, decoded, protocol)
   return Buffer.from(writer.bytes).toString('latin1').replaceAll('\r\n', ' ')
 }

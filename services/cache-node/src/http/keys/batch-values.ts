@@ -63,7 +63,7 @@ export function isValuePath(path: JsonPath): boolean {
 export function storedOf({ value, base64, contentType }: BatchValue): StoredValue {
   if ((value === undefined) === (base64 === undefined))
     throw bad('a set command needs exactly one of the fields "value" and "base64"')
-  if (base64 !== undefined) return { value: bytesOf(base64), contentType: contentType ?? defaultContentType }
+  if (base64 !== undefined) return { value: decodeBase64(base64), contentType: contentType ?? defaultContentType }
   if (value instanceof JsonText)
     return { value: Buffer.from(value.text), contentType: contentType ?? 'application/json' }
   const text = value as string
@@ -104,7 +104,7 @@ function isJson(text: string): boolean {
 }
 
 /** Decodes base64 strictly, because Node.js silently skips invalid characters. */
-export function bytesOf(base64: string): Uint8Array {
+export function decodeBase64(base64: string): Uint8Array {
   if (!/^[A-Za-z0-9+/]*={0,2}$/.test(base64) || base64.length % 4 !== 0)
     throw bad(`field "base64" must be standard base64 with padding, but is ${quoted(base64)}`)
   return Buffer.from(base64, 'base64')

@@ -41,7 +41,7 @@ import { acceptOnlyJson } from './body.ts'
 import { includesTags, metadataOf, minCopiesOf, resultOf } from './exchange.ts'
 import { HttpOperation, type RequestSettings } from './operation-json.ts'
 import { conditionOf, executeWithAnyCondition } from './preconditions.ts'
-import { type CommandFields, commandOf, countedOf, uncountedCopies } from './write.ts'
+import { type CommandFields, countedOf, nodeCommandOf, uncountedCopies } from './write.ts'
 
 export interface BatchRouteOptions {
   /** Called for each write of a batch that is refused as too large. */
@@ -170,7 +170,7 @@ class BatchExecution {
     const { cache, ack, includesTags, execute } = this.#options
     try {
       if (isOperation(command)) return await this.#operate(command)
-      const view = commandOf({ cache, key: Buffer.from(command.key) }, fieldsOf(command), ack)
+      const view = nodeCommandOf({ cache, key: Buffer.from(command.key) }, fieldsOf(command), ack)
       view.valueBytesMax = valueBytesMax
       view.isWhole = includesTags && command.type === 'get'
       const outcome = await executeWithAnyCondition(view, execute)

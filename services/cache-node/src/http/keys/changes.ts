@@ -11,7 +11,7 @@ import { writeFields } from '../header-schemas.ts'
 import { ignoredHeader, readOrWarn, warn } from '../inputs/warnings.ts'
 import { strict, validTtlMs, WriteQuery } from '../schema.ts'
 import { acceptOnlyJson } from './body.ts'
-import { keyUrl, ttlMsOf } from './exchange.ts'
+import { keyUrl, ttlMsOfHeaders } from './exchange.ts'
 import { changeConditionOf } from './leases.ts'
 import { accepted, hit, miss, writeErrors, written } from './replies.ts'
 import { type CommandFields, Counter, countedOf, counterFields, type KeyWrites } from './write.ts'
@@ -116,7 +116,7 @@ export const keyChanges: FastifyPluginCallbackTypebox<KeyChangesOptions> = (app,
 }
 
 function counterTtlMsOf({ headers }: FastifyRequest): number | undefined {
-  const ttlMs = ttlMsOf(headers)
+  const ttlMs = ttlMsOfHeaders(headers)
   if (ttlMs !== undefined) checkTtlMs(ttlMs)
   return ttlMs
 }

@@ -15,7 +15,7 @@ import { strict } from '../schema.ts'
 import type { BatchRouteOptions } from './batch.ts'
 import { type KeyOrder, keyNotFound, keyPathOf, keyUrl } from './exchange.ts'
 import { FieldValue, Score } from './operation-schemas.ts'
-import { commandOf } from './write.ts'
+import { nodeCommandOf } from './write.ts'
 
 const Member = Type.Union([Type.String(), Type.Object({ member: Type.String(), score: Score })])
 
@@ -62,7 +62,7 @@ export const collectionRoutes: FastifyPluginCallbackTypebox<
     app.get(`${keyUrl}/${route.elements}`, { schema: schemaOf(route) }, async ({ raw }, reply) => {
       const path = keyPathOf(raw.url as string)
       if (path === undefined) return reply.callNotFound()
-      const command = commandOf({ cache: path.cache, key: Buffer.from(path.key) }, { type: 'get' }, undefined)
+      const command = nodeCommandOf({ cache: path.cache, key: Buffer.from(path.key) }, { type: 'get' }, undefined)
       command.caller = raw.socket
       const keyId = `${path.cache}/${path.key}`
       const read = Promise.resolve(order.before('read', raw.socket, keyId)).then(() => execute(raw, command, 'plain'))

@@ -181,7 +181,7 @@ export function minCopiesOf({ headers, query }: Pick<FastifyRequest, 'headers' |
  * Parses the TTL header, and throws RINGHOLD_BAD_TTL unless it is an integer. The range is not checked. Python and Java
  * print an integral float as `60000.0`, which counts. `60.000` does not, because its dot may separate thousands.
  */
-export function ttlMsOf(headers: IncomingHttpHeaders): number | undefined {
+export function ttlMsOfHeaders(headers: IncomingHttpHeaders): number | undefined {
   const field = headers[headerNames.ttl]
   if (field === undefined) return undefined
   if (/^\d{1,16}(?:\.(?!000$)0+)?$/.test(String(field))) return Number(field)

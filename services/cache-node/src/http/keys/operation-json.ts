@@ -24,7 +24,7 @@ import { quoted } from '../../net/validation-errors.ts'
 import { operationCommand, operationResultOf } from '../../operations/typed/commands.ts'
 import type { NodeCommand } from '../../replication/node-command.ts'
 import { ackOf } from '../schema.ts'
-import { bytesOf } from './batch-values.ts'
+import { decodeBase64 } from './batch-values.ts'
 import { conditionFailed, tooFewCopies } from './exchange.ts'
 import { argumentsOf, type JsonOperation, type Score } from './operation-schemas.ts'
 
@@ -132,7 +132,7 @@ function elementsOf({ field, fields = {}, member, members, scores = {} }: JsonOp
 type JsonValue = string | number | { readonly base64: string }
 
 function storedValueOf(value: JsonValue): string | Uint8Array {
-  return typeof value === 'object' ? bytesOf(value.base64) : String(value)
+  return typeof value === 'object' ? decodeBase64(value.base64) : String(value)
 }
 
 function bodyOf(type: OperationType, result: OperationResults[OperationType]): object {

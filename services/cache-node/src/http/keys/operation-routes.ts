@@ -10,7 +10,7 @@ import { ignoredHeader, warn } from '../inputs/warnings.ts'
 import { type Reply, strict, validTtlMs, WriteQuery } from '../schema.ts'
 import { acceptOnlyJson } from './body.ts'
 import type { KeyChangesOptions } from './changes.ts'
-import { keyUrl, minCopiesOf, tagsOf, ttlMsOf } from './exchange.ts'
+import { keyUrl, minCopiesOf, tagsOf, ttlMsOfHeaders } from './exchange.ts'
 import { HttpOperation } from './operation-json.ts'
 import {
   byType,
@@ -119,7 +119,7 @@ export const operationRoutes: FastifyPluginCallbackTypebox<KeyChangesOptions & {
       caches,
       ack: query.ack,
       minCopies: minCopiesOf(request),
-      ttlMs: ttlMsOf(headers),
+      ttlMs: ttlMsOfHeaders(headers),
       tags: tagsOf(headers[headerNames.tags]),
     }
     return writes.operate(request, reply, new HttpOperation(json, settings))
@@ -150,7 +150,7 @@ function warnOfUnusedSettings({ request, raw }: FastifyReply, json: Type.Static<
     if ('ack' in (request.query as object)) warn(raw, `the query parameter "ack" was ignored; ${reason}`)
     return
   }
-  if (json.ttlMs !== undefined && json.ttlMs !== ttlMsOf(request.headers))
+  if (json.ttlMs !== undefined && json.ttlMs !== ttlMsOfHeaders(request.headers))
     ignore(headerNames.ttl, 'the body has "ttlMs"')
   if (json.tags !== undefined) ignore(headerNames.tags, 'the body has "tags"')
 }

@@ -10,7 +10,7 @@ import { tagsField, writeFields } from '../header-schemas.ts'
 import { ignoredHeader, warn } from '../inputs/warnings.ts'
 import { anyValue, validTtlMs, WriteQuery } from '../schema.ts'
 import { acceptBytes, type Body } from './body.ts'
-import { keyUrl, minCopiesOf, tagsOf, ttlMsOf } from './exchange.ts'
+import { keyUrl, minCopiesOf, tagsOf, ttlMsOfHeaders } from './exchange.ts'
 import { leaseConditionOf } from './leases.ts'
 import { conditionOf } from './preconditions.ts'
 import { accepted, writeErrors, written } from './replies.ts'
@@ -92,7 +92,7 @@ export const keyRoutes: FastifyPluginCallbackTypebox<KeyRoutesOptions> = (app, o
         type: 'set',
         value: body?.bytes ?? noBytes,
         contentType: headers['content-type'] ?? defaultContentType,
-        ttlMs: ttlMsOf(headers),
+        ttlMs: ttlMsOfHeaders(headers),
         tags: tagsOf(headers[headerNames.tags]),
         condition: leaseConditionOf(headers) ?? conditionOf(headers),
       }),

@@ -120,7 +120,7 @@ export class KeyWrites {
    */
   run(request: FastifyRequest, fieldsOf: () => CommandFields, sent?: () => void): Promise<CommandResult> {
     const { ack } = request.query as Static<typeof WriteQuery>
-    return this.#run(request, (target) => commandOf(target, fieldsOf(), ack), sent)
+    return this.#run(request, (target) => nodeCommandOf(target, fieldsOf(), ack), sent)
   }
 
   /** Executes a typed operation once the earlier requests for its key have completed, and sends its result. */
@@ -180,7 +180,7 @@ export class KeyWrites {
 }
 
 /** Builds the command for an HTTP request or for one item of a batch. Throws RINGHOLD_BAD_TTL for an invalid TTL. */
-export function commandOf(target: Target, fields: CommandFields, ack: Ack | undefined): NodeCommand {
+export function nodeCommandOf(target: Target, fields: CommandFields, ack: Ack | undefined): NodeCommand {
   const command = NodeCommand.of(plainCommandOf(target, fields, ack))
   command.neverExpires = fields.ttlMs === null
   return command

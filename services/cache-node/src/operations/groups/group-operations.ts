@@ -15,7 +15,7 @@ import type { Arguments, Command } from '../command.ts'
 import type { KeyState } from '../key-state.ts'
 import { hitFrameOf, takeAsHitFrame } from '../types/hit-frame.ts'
 import { type Group, withMember } from './group.ts'
-import { memberBytes, memberTypes } from './stored-group.ts'
+import { groupMemberBytes, memberTypes } from './stored-group.ts'
 
 type Apply = NonNullable<Command['apply']>
 
@@ -56,7 +56,7 @@ function read(state: KeyState): Uint8Array | null {
 }
 
 function usage({ entry }: KeyState, { request }: Arguments): number | null {
-  return entry === undefined ? null : memberBytes(request.borrow(1), entry)
+  return entry === undefined ? null : groupMemberBytes(request.borrow(1), entry)
 }
 
 function write(state: KeyState, { request }: Arguments): number {

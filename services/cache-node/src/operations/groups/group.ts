@@ -9,7 +9,7 @@ import type { KeyState } from '../key-state.ts'
 import { scriptWorkMax } from '../lua/limits.ts'
 import { groupType } from '../types/values.ts'
 import { CommandError, oversizedWrite } from '../wire/errors.ts'
-import { isName, memberBytes, type NewMember, type Rewritten, StoredGroup } from './stored-group.ts'
+import { groupMemberBytes, isName, type NewMember, type Rewritten, StoredGroup } from './stored-group.ts'
 
 /** The estimated CPU cost of opening a member, and of passing one earlier write, in nanoseconds. */
 const openWork = 500
@@ -85,7 +85,7 @@ export class Group implements OperationEntry {
   sizeWith({ name, entry: old }: Slot, entry: Pick<OperationEntry, 'valueBytes'> | undefined): GroupSize {
     return {
       size: this.size + Number(entry !== undefined) - Number(old !== undefined),
-      valueBytes: this.valueBytes + memberBytes(name, entry) - memberBytes(name, old),
+      valueBytes: this.valueBytes + groupMemberBytes(name, entry) - groupMemberBytes(name, old),
     }
   }
 

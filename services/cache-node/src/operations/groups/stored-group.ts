@@ -60,7 +60,7 @@ export function typeNumberOf(contentType: string): number {
 }
 
 /** Returns the bytes that a member takes in its group. */
-export function memberBytes(name: Uint8Array, entry: Pick<OperationEntry, 'valueBytes'> | undefined): number {
+export function groupMemberBytes(name: Uint8Array, entry: Pick<OperationEntry, 'valueBytes'> | undefined): number {
   return entry === undefined ? 0 : 2 * headBytes + fieldsBytes + name.length + entry.valueBytes
 }
 

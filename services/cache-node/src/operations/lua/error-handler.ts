@@ -1,7 +1,7 @@
 /** Describes an error that a script has not caught, while the call stack still shows where it happened. */
 import { debugRecord, globalsIndex, registryIndex, types } from './c-api.ts'
 import { define } from './library.ts'
-import { lineOf } from './messages.ts'
+import { messageLineOf } from './messages.ts'
 import type { Stack } from './stack.ts'
 
 /** Pushes the message handler for `lua_pcall`. It turns any error into the text of an error reply. */
@@ -9,7 +9,8 @@ export function pushErrorHandler(main: Stack, currentSha: () => string): void {
   main.pushField(globalsIndex, 'tostring')
   main.setField(registryIndex, 'tostring')
   define(main, registryIndex, {
-    handler: (stack) => stack.result(`${lineOf(textOf(stack))} script: ${currentSha()}, on ${positionOf(stack)}.`),
+    handler: (stack) =>
+      stack.result(`${messageLineOf(textOf(stack))} script: ${currentSha()}, on ${positionOf(stack)}.`),
   })
   main.pushField(registryIndex, 'handler')
 }
@@ -34,7 +35,7 @@ function positionOf(stack: Stack): string {
   let position = '?'
   for (let level = 1; level <= 2 && api.lua_getstack(thread, level, record); level++) {
     api.lua_getinfo(thread, sourceAndLine, record)
-    position = `${lineOf(machine.textAt(field(debugRecord.source)))}:${field(debugRecord.line)}`
+    position = `${messageLineOf(machine.textAt(field(debugRecord.source)))}:${field(debugRecord.line)}`
     if (machine.textAt(field(debugRecord.what)) !== 'C') break
   }
   api.free(record)

@@ -2,7 +2,7 @@
 import { scriptMessageBytesMax } from './limits.ts'
 
 /** Truncates a message to the size limit, and replaces its line breaks with spaces. */
-export function lineOf(text: string): string {
+export function messageLineOf(text: string): string {
   // Use `split` and `join`, because `replace` returns a V8 rope, which takes many times the memory of a flat string.
   return messageOf(text)
     .split(/[\r\n]/)

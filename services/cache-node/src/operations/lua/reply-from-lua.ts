@@ -13,7 +13,7 @@ import {
   scriptTableDepthMax,
   tooMuchMemory,
 } from './limits.ts'
-import { lineOf, trimmedMessage } from './messages.ts'
+import { messageLineOf, trimmedMessage } from './messages.ts'
 import { formatNumber, int64Of } from './numbers.ts'
 import type { Stack } from './stack.ts'
 
@@ -97,7 +97,7 @@ export class ReplyReader {
     const { machine } = stack
     if (this.#has(table, 'err', types.string)) {
       machine.spend(costs.error)
-      return new CommandError(lineOf(trimmedMessage(this.#text())))
+      return new CommandError(messageLineOf(trimmedMessage(this.#text())))
     }
     if (this.#has(table, 'ok', types.string)) return status(this.#line())
     if (this.#has(table, 'double', types.number)) return this.#typed(',', formatNumber(machine, stack.number(-1), 17))
@@ -117,7 +117,7 @@ export class ReplyReader {
   }
 
   #line(): string {
-    return lineOf(this.#text())
+    return messageLineOf(this.#text())
   }
 
   #text(): string {

@@ -15,7 +15,7 @@ import type { Invocation, Work } from './invocation.ts'
 import { JsonLibrary } from './json-library.ts'
 import { compiledScriptsBytesMax, scriptWorkMax, tooMuchWork } from './limits.ts'
 import { type Image, Machine } from './machine.ts'
-import { lineOf } from './messages.ts'
+import { messageLineOf } from './messages.ts'
 import { openMsgpackLibrary } from './msgpack-library.ts'
 import { RandomLibrary } from './random.ts'
 import { protectGlobals } from './read-only.ts'
@@ -86,7 +86,7 @@ export class Sandbox {
 
   #compile(script: Script): Image {
     if (!pushCompiled(this.#stack, latin1Of(codeOf(script)), '@user_script')) {
-      throw new CommandError(`ERR Error compiling script (new function): ${lineOf(this.#stack.text(-1))}`)
+      throw new CommandError(`ERR Error compiling script (new function): ${messageLineOf(this.#stack.text(-1))}`)
     }
     // The names of the two globals that each call sets wait on the stack, so that a call does not create them.
     this.#stack.push('ARGV')

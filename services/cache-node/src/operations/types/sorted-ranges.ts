@@ -24,7 +24,7 @@ export interface RangeQuery {
 }
 
 /** Parses the range in arguments 2 and 3, or throws Redis' error. A reversed range starts with its highest member. */
-export function rangeOf(call: Arguments, kind: RangeKind, isReversed = false): Range {
+export function sortedRangeOf(call: Arguments, kind: RangeKind, isReversed = false): Range {
   if (kind === 'rank') return rankRangeOf(Number(amountOf(call, 2)), Number(amountOf(call, 3)), isReversed)
   const boundOf = kind === 'score' ? scoreBoundOf : memberBoundOf
   const lower = boundOf(call.request, isReversed ? 3 : 2, false)
@@ -55,7 +55,7 @@ export function rangeQueryOf(call: Arguments, fixed?: { kind: RangeKind; isRever
     throw new CommandError('ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX')
   if (kind === 'lex' && hasScores)
     throw new CommandError('ERR syntax error, WITHSCORES not supported in combination with BYLEX')
-  const range = rangeOf(call, kind, isReversed)
+  const range = sortedRangeOf(call, kind, isReversed)
   const skipped = kind === 'rank' ? 0 : offset < 0 ? Number.POSITIVE_INFINITY : offset
   const ranksIn = (set: StoredMembers): number[] => {
     const [from, to] = range(set)

@@ -7,7 +7,7 @@ import { syntaxError, wrongArity } from '../wire/errors.ts'
 import { Double, nullArray, Pairs, type Reply } from '../wire/reply.ts'
 import { counting, popCountOf, reading, scanOf, variadic, writing } from './collections.ts'
 import { addScores, checkAdditions } from './sorted-add.ts'
-import { type RangeKind, rangeOf, rangeQueryOf } from './sorted-ranges.ts'
+import { type RangeKind, rangeQueryOf, sortedRangeOf } from './sorted-ranges.ts'
 import { ranksOf, StoredMembers } from './stored-members.ts'
 
 const type = collectionTypes.zset
@@ -120,7 +120,7 @@ function scores(key: KeyState, { request }: Arguments): Reply[] {
 
 function countCommand(name: string, kind: RangeKind): Command {
   const apply: Command['apply'] = (key, call) => {
-    const [from, to] = rangeOf(call, kind)(read(key))
+    const [from, to] = sortedRangeOf(call, kind)(read(key))
     return to - from
   }
   return { name, arity: 4, ...reading, summary: `Counts the members in a range of ${rangeNames[kind]}.`, apply }
@@ -154,7 +154,7 @@ function rangeCommand(name: string, fixed?: Parameters<typeof rangeQueryOf>[1]):
 
 function removeRangeCommand(name: string, kind: RangeKind): Command {
   const apply: Command['apply'] = (key, call) => {
-    const range = rangeOf(call, kind)
+    const range = sortedRangeOf(call, kind)
     const set = new StoredMembers(key, type)
     return set.remove(ranksOf(...range(set)))
   }

@@ -112,7 +112,7 @@ export const stringCommands: readonly Command[] = [
       const words = wordsOf(call.request, 'getex')
       const value = get(key)
       // Like Redis, report an invalid expiry time only if the key exists.
-      if (value !== null && words.ttl !== undefined) key.expire(ttlMsOf(call, words, key.wallMs))
+      if (value !== null && words.ttl !== undefined) key.expire(ttlMsOfOptions(call, words, key.wallMs))
       return value
     },
   },
@@ -192,7 +192,7 @@ function set(key: KeyState, call: Arguments): Reply {
   const { request } = call
   const words = wordsOf(request, 'set')
   const { condition, returnsOld, ttl } = words
-  const ttlMs = ttl === 'keepttl' ? 'kept' : ttlMsOf(call, words, key.wallMs)
+  const ttlMs = ttl === 'keepttl' ? 'kept' : ttlMsOfOptions(call, words, key.wallMs)
   checkSize(key.settings, request.lengthOf(2))
   const isSkipped =
     condition === 'equal'
@@ -222,7 +222,7 @@ function checkOnePair({ request: { count } }: Arguments): void {
 }
 
 /** Returns the TTL that the options give from the Unix time `wallMs` on, or undefined if they have no time. */
-export function ttlMsOf(call: Arguments, { ttl, timeAt }: Words, wallMs: number): number | undefined {
+export function ttlMsOfOptions(call: Arguments, { ttl, timeAt }: Words, wallMs: number): number | undefined {
   if (ttl === undefined || ttl === 'keepttl' || ttl === 'persist') return undefined
   return positiveTtlMs(call, timeAt, expiryUnits[ttl], wallMs)
 }

@@ -5,7 +5,7 @@
  */
 import { FrameWriter } from '@ringhold/sdk/protocol'
 import { CommandError } from './errors.ts'
-import { bytesOf, Encoded, encode, nullArray, type Protocol, Raw, type Reply } from './reply.ts'
+import { Encoded, encode, nullArray, type Protocol, Raw, type Reply, replyBytesMaxOf } from './reply.ts'
 
 /** A reply without nested elements, which a coordinator can send back to the client's node. */
 export type FlatReply = Uint8Array | number | bigint | null | Raw | Encoded | CommandError
@@ -17,7 +17,7 @@ export function flatten(reply: Reply, protocol: Protocol, meter: { work: number 
   if (reply === null || typeof reply === 'number' || typeof reply === 'bigint') return reply
   if (reply === nullArray && protocol === 3) return null
   if (reply instanceof Uint8Array || reply instanceof Raw || reply instanceof CommandError) return reply
-  const bytes = bytesOf(reply)
+  const bytes = replyBytesMaxOf(reply)
   meter.work += bytes
   writer.reserve(bytes)
   encode(writer, reply, protocol)

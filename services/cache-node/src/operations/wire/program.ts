@@ -32,6 +32,7 @@
 
 import { FrameWriter, highestLimits, type ValueRange } from '@ringhold/sdk/protocol'
 import type { Publication } from '../../pubsub/message.ts'
+import { u32At } from '../../replication/patch.ts'
 import {
   declinedTags,
   groupFlag,
@@ -444,9 +445,4 @@ function payloadOf(reply: Uint8Array | Encoded | Raw | CommandError): Uint8Array
   if (reply instanceof Uint8Array) return reply
   if (reply instanceof Encoded) return reply.bytes
   return reply instanceof Raw ? reply.text : reply.message
-}
-
-export function u32At(bytes: Uint8Array, at: number): number {
-  const low = (bytes[at] as number) | ((bytes[at + 1] as number) << 8) | ((bytes[at + 2] as number) << 16)
-  return (low | ((bytes[at + 3] as number) << 24)) >>> 0
 }

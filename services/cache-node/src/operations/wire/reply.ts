@@ -112,7 +112,7 @@ export const framingBytes = 32
 const sliceFramingBytes = 12
 
 /** Returns an upper bound for the size of an encoded reply. */
-export function bytesOf(reply: Reply): number {
+export function replyBytesMaxOf(reply: Reply): number {
   if (reply === null || typeof reply === 'number' || typeof reply === 'bigint') return framingBytes
   if (reply instanceof Raw || reply instanceof Verbatim) return framingBytes + reply.text.length
   if (reply instanceof Uint8Array || typeof reply === 'string') return framingBytes + reply.length
@@ -120,13 +120,13 @@ export function bytesOf(reply: Reply): number {
   if (reply instanceof Encoded) return framingBytes + reply.bytes.length
   if (reply instanceof Slices) return framingBytes + reply.contentBytes + sliceFramingBytes * reply.length
   if (reply instanceof Double) return framingBytes
-  if (reply instanceof Pairs) return bytesOf(reply.elements)
+  if (reply instanceof Pairs) return replyBytesMaxOf(reply.elements)
   let bytes = framingBytes
-  for (const element of reply instanceof Replies ? reply.list : reply) bytes += bytesOf(element)
+  for (const element of reply instanceof Replies ? reply.list : reply) bytes += replyBytesMaxOf(element)
   return bytes
 }
 
-/** Appends a reply. The caller must have reserved `bytesOf(reply)`. */
+/** Appends a reply. The caller must have reserved `replyBytesMaxOf(reply)`. */
 export function encode(writer: FrameWriter, reply: Reply, protocol: Protocol): void {
   if (reply instanceof Raw) writer.latin1(reply.text)
   else if (reply instanceof Uint8Array) {

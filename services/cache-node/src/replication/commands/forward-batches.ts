@@ -29,7 +29,7 @@ import type { Replica, ReplicaLogs } from './replica-logs.ts'
 import { type Routing, replyMarginMs } from './routing.ts'
 import {
   attemptTimeoutMs,
-  bytesOf,
+  commandBytesOf,
   isOrdered,
   newPendingCommand,
   type PendingCommand,
@@ -183,7 +183,7 @@ export class ForwardBatches {
   #count(batch: Batch, command: NodeCommand, done: CommandCallback): void {
     this.#options.counters.forwarded++
     done.waitsFor?.('node', command, batch.owner)
-    batch.bytes += bytesOf(command)
+    batch.bytes += commandBytesOf(command)
   }
 
   /** Adds the writes that are queued behind those of a batch, as far as the coordinator can start them at once. */
@@ -227,7 +227,7 @@ export class ForwardBatches {
    */
   #isSimple(command: NodeCommand): boolean {
     const { type, reserved, inDoubtSince, guard } = command
-    if (type === 'lease' || type === 'take' || type === 'get-and-touch' || bytesOf(command) > batchedBytesMax)
+    if (type === 'lease' || type === 'take' || type === 'get-and-touch' || commandBytesOf(command) > batchedBytesMax)
       return false
     return reserved === 0 && inDoubtSince === undefined && (guard === undefined || guard.lateAt > this.#context.now)
   }

@@ -21,7 +21,7 @@ import type { CommandCallback, CommandResult } from './command-result.ts'
 import type { Write } from './in-flight-write.ts'
 import type { KeyQueues } from './key-queues.ts'
 import { mapWithout } from './map-without.ts'
-import { bytesOf, isOrdered, newPendingCommand, type WaitingCommands } from './waiting.ts'
+import { commandBytesOf, isOrdered, newPendingCommand, type WaitingCommands } from './waiting.ts'
 
 /** The memory for held replies. A command whose reply does not fit waits, and runs again after the key's writes. */
 export const heldRepliesBytesMax = 4_194_304
@@ -119,7 +119,7 @@ export class HeldReplies {
   }
 
   #bytesOf(command: NodeCommand, valueBytes: number): number {
-    return heldOverheadBytes + valueBytes + (this.#isOwn(command) ? bytesOf(command) : 0)
+    return heldOverheadBytes + valueBytes + (this.#isOwn(command) ? commandBytesOf(command) : 0)
   }
 
   /** Routes a command again if only this node can retry it. Otherwise fails it with an error that senders retry. */

@@ -32,7 +32,7 @@ import type { PeerStates } from '../peer-states.ts'
 import type { TokenSync } from '../rebalance/sync.ts'
 import type { PeerRpc, RoundTrips } from '../rpc.ts'
 import type { RpcResult } from '../wire/messages.ts'
-import { isDeclined } from '../wire/program-head.ts'
+import { areSectionsDeclined } from '../wire/program-head.ts'
 import type { CommandCallback, CommandResult } from './command-result.ts'
 import { isBlindWrite } from './derive.ts'
 import type { Counters, LocalExecution } from './local-execution.ts'
@@ -189,7 +189,7 @@ export class Routing {
     const isUnknown =
       pending.mayBeExecuted &&
       ((mayConflictWithItself && isConflict(result.outcome)) ||
-        (receiver !== 'ended' && isDeclined(pending.command, result.outcome)))
+        (receiver !== 'ended' && areSectionsDeclined(pending.command, result.outcome)))
     if (isUnknown && this.#checkForCrash(pending)) return
     this.#options.waiting.dismiss(pending)
     // The Redis port submits the same command again if it was late.

@@ -100,12 +100,12 @@ export class WaitingCommands {
     const { waitingMax, waitingBytesMax, extraDeletesMax } = this.#context.settings
     if (isPlainDelete(command) && this.#deletes < extraDeletesMax) return true
     const counted = this.#admitted - Math.min(this.#deletes, extraDeletesMax)
-    return counted < waitingMax && this.bytes + bytesOf(command) <= waitingBytesMax
+    return counted < waitingMax && this.bytes + commandBytesOf(command) <= waitingBytesMax
   }
 
   #count(command: NodeCommand, change: 1 | -1): void {
     this.#admitted = reduced(this.#admitted, -change, 'waiting commands')
-    this.bytes = reduced(this.bytes, -change * bytesOf(command), 'waiting bytes')
+    this.bytes = reduced(this.bytes, -change * commandBytesOf(command), 'waiting bytes')
     if (isPlainDelete(command)) this.#deletes = reduced(this.#deletes, -change, 'waiting deletes')
   }
 
@@ -265,7 +265,7 @@ function isPlainDelete(command: NodeCommand): boolean {
 }
 
 /** Returns the size in bytes of a command's key and payload, which is its value or its operation's program. */
-export function bytesOf(command: NodeCommand): number {
+export function commandBytesOf(command: NodeCommand): number {
   return command.to - command.from + (command.operation?.length ?? (command.type === 'set' ? command.valueLength : 0))
 }
 

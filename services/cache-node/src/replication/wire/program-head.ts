@@ -36,7 +36,7 @@ export function isBlindProgram(program: Uint8Array | undefined): boolean {
 }
 
 /** Returns whether a write with sections was declined, after which its commands are sent again as new writes. */
-export function isDeclined({ operation, isWrite }: NodeCommand, outcome: Outcome): boolean {
+export function areSectionsDeclined({ operation, isWrite }: NodeCommand, outcome: Outcome): boolean {
   if (!isWrite || outcome.type !== 'hit' || sectionsAt(operation) === 0) return false
   return Object.values(declinedTags).some((tag) => tag === outcome.value[0])
 }

@@ -64,7 +64,7 @@ export const databaseCommands: readonly RedisCommand[] = [
 ]
 
 /** Returns the caches that a call works on. */
-export function cachesOf({ command, cache, database }: Call): readonly string[] {
+export function cachesOfCall({ command, cache, database }: Call): readonly string[] {
   if (command.name !== 'flushall') return [cache]
   return database.alwaysGroups ? [...flushedCaches, cache] : flushedCaches
 }
@@ -100,7 +100,7 @@ function flush(call: Call): Work {
   const { backend } = client
   const hasMode = request.count === 2 && (request.is(1, 'sync') || request.is(1, 'async'))
   if (request.count > 1 && !hasMode) throw syntaxError()
-  const caches = cachesOf(call)
+  const caches = cachesOfCall(call)
   for (const cache of caches) client.access.auditClear(cache)
   return new Barrier(async (step) => {
     const clear = (cache: string) => withRetries(backend, step, () => backend.scans.clear({ cache }, step.caller))

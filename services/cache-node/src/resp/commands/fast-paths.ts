@@ -1,6 +1,6 @@
 /** Runs the simplest commands on strings as Ringhold's own get, set and delete, which cost less than an operation. */
 import { type ExpiryUnit, expiryUnits, positiveTtlMs } from '../../operations/types/expiry.ts'
-import { ttlMsOf, wordsOf } from '../../operations/types/strings.ts'
+import { ttlMsOfOptions, wordsOf } from '../../operations/types/strings.ts'
 import { contentTypeOf } from '../../operations/types/values.ts'
 import type { Key } from '../execution/key.ts'
 import { type KeyStep, PlainWrite, Read } from '../execution/key-steps.ts'
@@ -37,7 +37,7 @@ function plainSet(call: Call, key: Key): KeyStep | undefined {
   if (request.count === 3) return store(key, request.borrow(2), undefined)
   const words = wordsOf(request, 'set')
   if (words.condition !== undefined || words.returnsOld || words.ttl === 'keepttl') return undefined
-  const ttlMs = ttlMsOf(call, words, Date.now())
+  const ttlMs = ttlMsOfOptions(call, words, Date.now())
   return ttlMs !== undefined && ttlMs <= 0 ? undefined : store(key, request.borrow(2), ttlMs)
 }
 

@@ -6,8 +6,9 @@
  */
 import { FrameWriter } from '@ringhold/sdk/protocol'
 import { type IntegerArray, pushed } from '../../operations/wire/integer-array.ts'
-import { readRequest, u32At, writeRequest } from '../../operations/wire/program.ts'
+import { readRequest, writeRequest } from '../../operations/wire/program.ts'
 import { largeRequestBytes, type Request } from '../../operations/wire/request.ts'
+import { u32At } from '../../replication/patch.ts'
 import { allocateManual, free } from '../../runtime/tuning/free.ts'
 import { Call, type ClientState, type Database, isSameDatabase, type RedisCommand } from './command.ts'
 

@@ -19,7 +19,7 @@ import {
 } from '../../operations/wire/program.ts'
 import { blindFlag } from '../../replication/wire/program-head.ts'
 import { GuardedStep, KeyStep, PlainWrite, type StepSection } from './key-steps.ts'
-import { fitsOneBatch, Operating, operationOf, settingsOf, usualReplyBytes } from './operating.ts'
+import { fitsOneBatch, Operating, programCommandOf, programSettingsOf, usualReplyBytes } from './operating.ts'
 import type { Step } from './steps.ts'
 
 /** After a step that was too large to merge, this many are sent alone, because the next ones are probably large too. */
@@ -78,12 +78,12 @@ export class MergedOperation extends GuardedStep {
     const { key, protocol } = sections[0] as StepSection
     const commands = sections.reduce((sum, section) => sum + section.commands.length, 0)
     const replyBytesMax = usualReplyBytes(this.host.expectedBytes, sections.length, commands)
-    const settings = settingsOf(this.host.backend, key.cache, protocol, replyBytesMax)
+    const settings = programSettingsOf(this.host.backend, key.cache, protocol, replyBytesMax)
     // Plain writes must succeed even after all owners have crashed. An oversized one replaces nothing.
     const isBlind = this.steps.every((step) => !(step instanceof Operating) && step.sentBytes <= settings.valueBytesMax)
     const flags = sections.reduce((all, section) => all | section.flags, isBlind ? blindFlag : 0)
     const program = encodeSections(settings, sections, flags)
-    this.send(operationOf(key, true, program, replyBytesMax))
+    this.send(programCommandOf(key, true, program, replyBytesMax))
   }
 
   protected completed(outcome: Outcome, unexecuted?: Unexecuted): void {

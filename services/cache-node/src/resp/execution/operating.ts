@@ -195,10 +195,10 @@ export class Operating extends GuardedStep {
     const replyBytesMax = Math.max(neededBytes, usualReplyBytes(expectedBytes, 1, commands.length))
     // `HELLO` always ends a batch, so all of these commands use the same RESP version.
     const { protocol } = commands[0] as KeyCommand
-    const settings = settingsOf(backend, this.key?.cache ?? '', protocol, replyBytesMax)
+    const settings = programSettingsOf(backend, this.key?.cache ?? '', protocol, replyBytesMax)
     const program = this.encode(settings, commands, this.#flags)
     if (this.key === undefined) this.#runHere(program)
-    else this.send(operationOf(this.key, this.isWrite, program, replyBytesMax))
+    else this.send(programCommandOf(this.key, this.isWrite, program, replyBytesMax))
   }
 
   protected encode(settings: ProgramSettings, commands: readonly KeyCommand[], flags: number): Uint8Array {
@@ -341,7 +341,7 @@ export function usualReplyBytes(expectedBytes: number, steps: number, commands: 
   return bytes + replyBytesPerCommand * commands
 }
 
-export function settingsOf(
+export function programSettingsOf(
   { caches }: Backend,
   cache: string,
   protocol: Protocol,
@@ -352,7 +352,7 @@ export function settingsOf(
 }
 
 /** Returns the command that takes a program to the coordinator of a key. */
-export function operationOf(key: Key, isWrite: boolean, program: Uint8Array, replyBytesMax: number): NodeCommand {
+export function programCommandOf(key: Key, isWrite: boolean, program: Uint8Array, replyBytesMax: number): NodeCommand {
   const command = key.command(isWrite ? 'set' : 'get')
   command.operation = program
   command.contentType = 'application/octet-stream'

@@ -5,12 +5,12 @@ import type { OutputBuffers } from '../../memory/accounts.ts'
 import type { Transport } from '../../net/client-reader.ts'
 import { CommandError } from '../../operations/wire/errors.ts'
 import {
-  bytesOf,
   encode,
   framingBytes,
   type Protocol,
   Replies,
   type Reply,
+  replyBytesMaxOf,
   writeBulkFrame,
 } from '../../operations/wire/reply.ts'
 import { latin1Of } from '../../operations/wire/request.ts'
@@ -67,7 +67,7 @@ export class Output extends HitSink {
       return
     }
     if (reply instanceof CommandError) this.#options.onError(reply)
-    this.#writer.reserve(bytesOf(reply))
+    this.#writer.reserve(replyBytesMaxOf(reply))
     encode(this.#writer, reply, this.protocol)
   }
 

@@ -13,7 +13,7 @@
  */
 import { type Hit, type Miss, violated } from '@ringhold/sdk/protocol'
 import { allowanceBytes } from '../../memory/account.ts'
-import { bytesOf, noReply, Raw, type Reply } from '../../operations/wire/reply.ts'
+import { noReply, Raw, type Reply, replyBytesMaxOf } from '../../operations/wire/reply.ts'
 import { answerBytesMax } from '../../replication/commands/batch-execution.ts'
 import { reduced } from '../../replication/counts.ts'
 import { free } from '../../runtime/tuning/free.ts'
@@ -225,7 +225,7 @@ export class Pipeline implements StepHost {
   changed(step: Step): void {
     const { state, reply, stage } = step
     if (state === 'done') {
-      if (reply !== noReply) this.#hold(bytesOf(reply))
+      if (reply !== noReply) this.#hold(replyBytesMaxOf(reply))
       // Misses and writes lower the expectation too, or one large value would slow the connection down for good.
       if (step.token >= 0) this.expect(reply instanceof Uint8Array ? reply.length : 0)
       if (step.token >= 0) this.#countUnfinished(step, -1)
@@ -412,7 +412,7 @@ export class Pipeline implements StepHost {
     this.#count(-1)
     if (this.#cleared > 0) this.#cleared--
     if (reply === noReply) return
-    this.#hold(-bytesOf(reply))
+    this.#hold(-replyBytesMaxOf(reply))
     if (!list?.hasFailed) this.output.write(reply)
   }
 
