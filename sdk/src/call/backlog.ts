@@ -15,7 +15,7 @@ import { Alarm, Deadlines } from '../time/deadlines.ts'
 import { soon } from '../time/timers.ts'
 import { type Bursts, burstBytesMin, burstCallsMin, type Job } from './bursts.ts'
 import { Call, type CallParts } from './call.ts'
-import { type DeadlineFacts, deadlineOf, never } from './deadline.ts'
+import { deadlineOf, never, type TimeoutSettings } from './deadline.ts'
 import { isWrite } from './key-order.ts'
 import { WaitingWrites } from './waiting-writes.ts'
 import type { WholeCalls } from './whole-calls.ts'
@@ -183,7 +183,7 @@ export class Backlog {
   }
 
   #writesOf(job: Job | undefined): WaitingWrites {
-    return job?.parent === undefined ? this.#writes.ofBursts : this.#writes.ofMultiKeyCalls
+    return job?.kind === 'multi-key' ? this.#writes.ofMultiKeyCalls : this.#writes.ofBursts
   }
 
   /** Lists a burst's write in flight. The keys of a small multi-key call count as its single writes. */
@@ -198,7 +198,7 @@ export class Backlog {
   #begin(call: Call, job: Job): void {
     this.#beginBefore(call, this.#lastOn(call))
     call.begin(job)
-    if ((job.parent ?? job) === this.#listed && !call.hasEnded) this.#list(call)
+    if (job.iteration === this.#listed && !call.hasEnded) this.#list(call)
   }
 
   /** Begins the calls that wait on a call's key, up to `last`, whatever the limits. Reads need no order among them. */
@@ -229,10 +229,10 @@ export class Backlog {
     call.refuse(error)
   }
 
-  #wait(call: Call, job: Job, shared: DeadlineFacts['settings']): void {
+  #wait(call: Call, job: Job, shared: TimeoutSettings): void {
     const { command, settings, bytes } = call
     const { signal, timeoutMs } = settings
-    const queue = this.#queues.get(job) ?? this.#open(job, shared, job.parent && call.waitsFor)
+    const queue = this.#queues.get(job) ?? this.#open(job, shared, job.kind === 'multi-key' ? call.waitsFor : 'bursts')
     const prior = this.#lastOn(call)
     const followsWrite = prior !== undefined && hasWrite(prior)
     const waiting: Waiting = { call, queue, prior, followsWrite, alarm: undefined, onAbort: undefined }
@@ -245,7 +245,7 @@ export class Backlog {
       waiting.onAbort = () => this.#fail(waiting, signal.reason)
       onAbort(signal, waiting.onAbort)
     }
-    if (job.parent !== undefined) return
+    if (job.kind === 'multi-key') return
     this.calls++
     this.bytes += bytes
     if (settings.hasDefaultTimeout) return
@@ -264,7 +264,7 @@ export class Backlog {
     if (--queue.length === 0) this.#refillSoon(queue)
     if (alarm !== undefined) this.#deadlines.remove(alarm)
     if (onAbort !== undefined) offAbort(call.settings.signal as AbortSignal, onAbort)
-    if (queue.job.parent === undefined) {
+    if (queue.job.kind === 'iteration') {
       this.calls--
       this.bytes -= call.bytes
     }
@@ -280,17 +280,24 @@ export class Backlog {
    * Creates a job's queue, whose calls fail at the deadline of `shared`. Calls with a timeout of their own go on
    * waiting, and so does a multi-key call that has keys in flight, because their timeouts decide.
    */
-  #open(job: Job, shared: DeadlineFacts['settings'], waitsFor: WaitsFor | undefined): Queue {
+  #open(job: Job, shared: TimeoutSettings, waitsFor: WaitsFor): Queue {
     const { runtime, wholeCalls, bursts } = this.#parts
     const isAffected = ({ settings }: Call) =>
-      job.parent === undefined ? settings.hasDefaultTimeout === true : settings.timeoutMs === shared.timeoutMs
+      job.kind === 'iteration' ? settings.hasDefaultTimeout === true : settings.timeoutMs === shared.timeoutMs
     const deadline = () =>
-      deadlineOf({ settings: shared, waitsFor, job, backlogMs: this.#answeredMs, isBehindBurst: bursts.isAheadOf(job) })
+      deadlineOf({
+        state: 'waiting',
+        settings: shared,
+        waitsFor,
+        job,
+        anyNodeMs: this.#answeredMs,
+        isBehindBurst: bursts.isAheadOf(job),
+      })
     const silentMs = deadline().timeoutMs
     const alarm = new Alarm(() => {
       const graceMs = this.#deadlines.graceMs(deadline())
       this.#deadlines.add(alarm, graceMs || silentMs, runtime.now())
-      if (graceMs > 0 || (job.parent !== undefined && job.inFlight > 0)) return
+      if (graceMs > 0 || (job.kind === 'multi-key' && job.inFlight > 0)) return
       this.giveUp(job, unsentErrorOf(undefined, `it could not be sent for ${silentMs} ms`), isAffected)
     })
     const queue: Queue = { job, calls: [], next: 0, length: 0, alarm }

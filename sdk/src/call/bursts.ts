@@ -13,7 +13,7 @@
 import type { CallSettings } from '../call-options.ts'
 import type { Deadlines } from '../time/deadlines.ts'
 import { afterMicrotasks, type Runtime } from '../time/timers.ts'
-import { type JobFacts, never } from './deadline.ts'
+import { type IterationFacts, type JobFacts, never } from './deadline.ts'
 
 /** A job is a burst from this many calls or bytes. They are also the units in which unfinished work is measured. */
 export const burstCallsMin = 1_000
@@ -41,10 +41,8 @@ interface Grace {
 }
 
 /** The calls that have started in one event-loop iteration, or the keys of one multi-key call among them. */
-export class Job implements JobFacts {
+export class Job implements JobFacts, IterationFacts {
   readonly progress: Progress = { atMs: never }
-  /** For a multi-key call, the job of its event-loop iteration. */
-  readonly parent: Job | undefined
   isBurst = false
   /** The calls that have started, the bytes of their values, and the bytes that they have read. */
   calls = 0
@@ -55,11 +53,13 @@ export class Job implements JobFacts {
   /** The progress of the bursts behind which this job has started, or undefined if the client was overloaded. */
   readonly #ahead: readonly Progress[] | undefined
   readonly #grace: Grace | undefined
+  /** For a multi-key call, the job of its event-loop iteration. */
+  readonly #parent: Job | undefined
 
   constructor(ahead: readonly Progress[] | undefined, parent?: Job, grace?: Grace) {
     this.#grace = grace
     this.#ahead = ahead
-    this.parent = parent
+    this.#parent = parent
   }
 
   enter(bytes: number): void {
@@ -75,12 +75,19 @@ export class Job implements JobFacts {
   answered(atMs: number, readBytes = 0): void {
     this.readBytes += readBytes
     this.progress.atMs = atMs
-    this.parent?.answered(atMs, readBytes)
+    this.#parent?.answered(atMs, readBytes)
   }
 
+  get kind(): JobFacts['kind'] {
+    return this.#parent === undefined ? 'iteration' : 'multi-key'
+  }
+  /** The job of the event-loop iteration that this job is, or is a part of. */
+  get iteration(): Job {
+    return this.#parent ?? this
+  }
   /** The burst that this job is, or is a part of. */
   get burst(): Job | undefined {
-    return this.isBurst ? this : this.parent?.burst
+    return this.isBurst ? this : this.#parent?.burst
   }
   get isLarge(): boolean {
     return this.calls >= burstCallsMin || this.bytes >= burstBytesMin
@@ -148,7 +155,7 @@ export class Bursts {
 
   /** Returns whether a job has started behind a burst that is still being answered. */
   isAheadOf(job: Job): boolean {
-    return this.isRecent({ atMs: (job.parent ?? job).aheadMs })
+    return this.isRecent({ atMs: job.iteration.aheadMs })
   }
 
   /** Adds a call to the job of this event-loop iteration, and returns that. */

@@ -22,7 +22,7 @@ import { cancel } from '../transport/attempt.ts'
 import type { BusyWait } from '../tuning/busy-wait.ts'
 import { isRateLimit } from './blame.ts'
 import type { Job } from './bursts.ts'
-import { type DeadlineFacts, deadlineOf, never } from './deadline.ts'
+import { deadlineOf, never, type TimeoutSettings } from './deadline.ts'
 import { Delivery, type DeliveryParts } from './delivery.ts'
 import type { Hedge, Hedging } from './hedging.ts'
 import type { InFlightLimit } from './in-flight-limit.ts'
@@ -239,13 +239,13 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
     return this.graceMs('bursts', { timeoutMs: this.settings.timeoutMs, hasDefaultTimeout }) > 0
   }
 
-  graceMs(waitsFor = this.waitsFor, settings: DeadlineFacts['settings'] = this.settings): number {
+  graceMs(waitsFor = this.waitsFor, settings: TimeoutSettings = this.settings): number {
     const { sender, queue, job } = this
     const { fleet, runtime, deadlines } = this.parts
     const nodeMs = (sender.endpoint ?? fleet.coordinatorOf(this.command.key))?.answeredMs ?? never
     const isKeyBusy = queue?.hasConflicts && queue.capacity.isSteady(this, runtime.now())
-    const isThrottled = isKeyBusy || isRateLimit(sender.lastError ?? queue?.lastError)
-    return deadlines.graceMs(deadlineOf({ settings, waitsFor, job, nodeMs, isThrottled }))
+    const state = isKeyBusy || isRateLimit(sender.lastError ?? queue?.lastError) ? 'throttled' : 'begun'
+    return deadlines.graceMs(deadlineOf({ state, settings, waitsFor, job, nodeMs }))
   }
 
   /** Abandons the attempt of a call that is about to end, and returns whether a node may have executed it. */

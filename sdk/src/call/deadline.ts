@@ -16,9 +16,8 @@ const slowJobBytesMin = 1_048_576
  */
 const silentTimeouts = 1.5
 
-export interface JobFacts {
-  /** For a multi-key call, the job of its event-loop iteration. */
-  readonly parent: JobFacts | undefined
+/** The calls that have started in one event-loop iteration. */
+export interface IterationFacts {
   readonly isBurst: boolean
   /** Whether the job has started under sustained overload, or has turned out to be part of one. */
   readonly isOverload: boolean
@@ -30,42 +29,98 @@ export interface JobFacts {
   readonly aheadMs: number
 }
 
-export interface DeadlineFacts {
-  readonly settings: Pick<CallSettings, 'timeoutMs' | 'hasDefaultTimeout'>
+/** The job of a command: all calls of its event-loop iteration, or the keys of one multi-key call among them. */
+export interface JobFacts {
+  readonly kind: 'iteration' | 'multi-key'
+  /** The latest answer within the job. */
+  readonly progress: { readonly atMs: number }
+  readonly iteration: IterationFacts
+}
+
+export type TimeoutSettings = Pick<CallSettings, 'timeoutMs' | 'hasDefaultTimeout'>
+
+interface CallFacts {
+  readonly settings: TimeoutSettings
   /** Default: 'bursts'. */
   readonly waitsFor?: WaitsFor | undefined
   /** The call's job, unless it was the client's only call. */
   readonly job: JobFacts | undefined
-  /** For a command that has begun, the latest answer of its node. */
-  readonly nodeMs?: number
-  /** For a command that waits in the backlog, the latest answer of any node. */
-  readonly backlogMs?: number
-  /** For such a command, whether another job's burst is still being answered. */
-  readonly isBehindBurst?: boolean
-  /** Whether the call waits for a busy key or a rate limit, which other answers do not bring any closer. */
-  readonly isThrottled?: boolean
-  /** Whether the call is a whole `update`, whose conflicts only a burst excuses. */
-  readonly isUpdate?: boolean
 }
 
-/** Returns the deadline, which is `timeoutMs` after the later of the call's start and `restartMs`. */
-export function deadlineOf(facts: DeadlineFacts): { readonly restartMs: number; readonly timeoutMs: number } {
-  const { settings, job, backlogMs, waitsFor = 'bursts', nodeMs = Number.POSITIVE_INFINITY } = facts
+/** A command that waits in the backlog. */
+interface WaitingFacts extends CallFacts {
+  readonly state: 'waiting'
+  readonly job: JobFacts
+  /** The latest answer of any node. */
+  readonly anyNodeMs: number
+  /** Whether another job's burst is still being answered. */
+  readonly isBehindBurst: boolean
+}
+
+export type DeadlineFacts =
+  | WaitingFacts
+  /** A command that has begun. `nodeMs` is the latest answer of its node. */
+  | (CallFacts & { readonly state: 'begun'; readonly nodeMs: number })
+  /** A call that has no node of its own, such as a listing or a publication. */
+  | (CallFacts & { readonly state: 'plain' })
+  /** A call that waits for a busy key or a rate limit. */
+  | { readonly state: 'throttled'; readonly settings: TimeoutSettings }
+  /** A whole `update`, with all of its reads and writes. */
+  | { readonly state: 'updating'; readonly settings: TimeoutSettings; readonly iteration: IterationFacts }
+
+/** A call ends `timeoutMs` after the later of its start and `restartMs`. */
+export interface CallDeadline {
+  readonly restartMs: number
+  readonly timeoutMs: number
+}
+
+export function deadlineOf(facts: DeadlineFacts): CallDeadline {
+  const { timeoutMs, hasDefaultTimeout } = facts.settings
+  switch (facts.state) {
+    case 'waiting':
+      return waitingDeadlineOf(facts)
+    case 'begun':
+      // The answers of other nodes do not excuse the silence of the command's own node.
+      return { restartMs: Math.min(facts.nodeMs, awaitedWorkMsOf(facts)), timeoutMs }
+    case 'plain':
+      // No single node is responsible, so all answers to the awaited work count.
+      return { restartMs: awaitedWorkMsOf(facts), timeoutMs }
+    case 'throttled':
+      // The answers to other calls bring neither the key nor the rate limit any closer.
+      return { restartMs: never, timeoutMs }
+    case 'updating': {
+      // Only a burst excuses an update's conflicts: its own, or one behind which it has started.
+      const { iteration } = facts
+      const burstsMs = Math.max(iteration.isBurst ? iteration.progress.atMs : never, iteration.aheadMs)
+      return { restartMs: hasDefaultTimeout ? burstsMs : never, timeoutMs }
+    }
+  }
+}
+
+function waitingDeadlineOf({ settings, waitsFor, job, anyNodeMs, isBehindBurst }: WaitingFacts): CallDeadline {
   const { timeoutMs, hasDefaultTimeout } = settings
-  const isPatient = waitsFor === 'bursts' || (waitsFor === 'own job' && (job?.parent ?? job)?.isBurst)
-  const isFixed = backlogMs === undefined ? waitsFor === 'nothing' : facts.isBehindBurst && !isPatient
-  if (job === undefined || facts.isThrottled || isFixed) return { restartMs: never, timeoutMs }
-  if (backlogMs !== undefined && hasDefaultTimeout)
-    return { restartMs: backlogMs, timeoutMs: silentTimeouts * timeoutMs }
-  if (backlogMs !== undefined) return { restartMs: job.parent ? backlogMs : never, timeoutMs }
+  // The nodes are answering a burst for which this command does not wait.
+  if (isBehindBurst && !waitsForBursts(job.iteration, waitsFor)) return { restartMs: never, timeoutMs }
+  // Every answer makes room for a waiting command.
+  if (hasDefaultTimeout) return { restartMs: anyNodeMs, timeoutMs: silentTimeouts * timeoutMs }
   // An explicit timeout restarts only within a multi-key call.
-  const keysMs = job.parent ? job.progress.atMs : never
-  const jobsMs = hasDefaultTimeout ? jobsMsOf(job.parent ?? job, facts.isUpdate, isPatient) : never
-  return { restartMs: Math.min(nodeMs, Math.max(keysMs, jobsMs)), timeoutMs }
+  return { restartMs: job.kind === 'multi-key' ? anyNodeMs : never, timeoutMs }
 }
 
-function jobsMsOf(job: JobFacts, isUpdate = false, isPatient = false): number {
-  if (job.isOverload && !isUpdate) return never
-  const isSlow = !isUpdate && (job.calls >= slowJobCallsMin || job.bytes + job.readBytes >= slowJobBytesMin)
-  return Math.max(job.isBurst || isSlow ? job.progress.atMs : never, isPatient ? job.aheadMs : never)
+/** Returns the latest answer to the work that a call waits for, once the call has left the backlog. */
+function awaitedWorkMsOf({ settings, waitsFor, job }: CallFacts): number {
+  if (job === undefined || waitsFor === 'nothing') return never
+  const { iteration } = job
+  const keysMs = job.kind === 'multi-key' ? job.progress.atMs : never
+  // With an explicit timeout or under overload, only the other keys of a multi-key call count.
+  if (!settings.hasDefaultTimeout || iteration.isOverload) return keysMs
+  const isSlow = iteration.calls >= slowJobCallsMin || iteration.bytes + iteration.readBytes >= slowJobBytesMin
+  const iterationMs = iteration.isBurst || isSlow ? iteration.progress.atMs : never
+  const aheadMs = waitsForBursts(iteration, waitsFor) ? iteration.aheadMs : never
+  return Math.max(keysMs, iterationMs, aheadMs)
+}
+
+/** Returns whether a call waits for the bursts behind which it has started. */
+function waitsForBursts({ isBurst }: IterationFacts, waitsFor: WaitsFor = 'bursts'): boolean {
+  return waitsFor === 'bursts' || (waitsFor === 'own job' && isBurst)
 }

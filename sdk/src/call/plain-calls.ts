@@ -36,7 +36,8 @@ export async function runPlain<T>(
 ): Promise<T> {
   const { timeoutMs, signal } = settings
   const ended = new AbortController()
-  const graceMs = () => client.deadlines.graceMs(deadlineOf({ settings, waitsFor: settings.waitsFor, job }))
+  const graceMs = () =>
+    client.deadlines.graceMs(deadlineOf({ state: 'plain', settings, waitsFor: settings.waitsFor, job }))
   const alarm = new Alarm(() => ended.abort(), graceMs)
   try {
     signal?.throwIfAborted()

@@ -273,8 +273,8 @@ class Publish implements Publishing, Request, Timed {
 
   graceMs(): number {
     const { host, refusal } = this.#publisher
-    const isThrottled = refusal?.code === 'RINGHOLD_QUOTA_EXCEEDED'
-    return host.deadlines.graceMs(deadlineOf({ settings: this.#settings, job: this.#job, isThrottled }))
+    const state = refusal?.code === 'RINGHOLD_QUOTA_EXCEEDED' ? 'throttled' : 'plain'
+    return host.deadlines.graceMs(deadlineOf({ state, settings: this.#settings, job: this.#job }))
   }
 
   expire(): void {

@@ -107,7 +107,7 @@ export async function update<T>(
   const { deadlines } = engine
   const { job } = engine.bursts
   const limit: TimeLimit = {
-    graceMs: () => deadlines.graceMs(deadlineOf({ settings: call, job, isUpdate: true })),
+    graceMs: () => deadlines.graceMs(deadlineOf({ state: 'updating', settings: call, iteration: job })),
     timeoutMs: call.timeoutMs,
     signal: call.signal,
     timeoutDetail,
