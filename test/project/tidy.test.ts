@@ -1,6 +1,6 @@
 /**
  * Checks the structure of the source tree: there are no import cycles, the floors of the node import only downwards,
- * only tuning/ folders touch V8 flags or Node.js internals, and a package's exported functions have different names.
+ * only tuning/ folders touch V8 flags or Node.js internals, and no package exports two things under one name.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, normalize, relative, sep } from 'node:path'
@@ -163,33 +163,42 @@ function internalApiUses(source: ts.SourceFile): string[] {
   return [...found]
 }
 
-/** These files repeat public names on purpose: the stand-ins for edge runtimes, and a second library's driver. */
-const repeatsPublicNames = new Set(['sdk/src/adapters/edge.ts', 'sdk/src/adapters/unstorage.ts'])
+/** These files repeat public names on purpose. */
+const repeatsPublicNames = new Set([
+  // It replaces the client in edge runtimes.
+  'sdk/src/adapters/edge.ts',
+  // Its `ringholdDriver` is for another library than that of bentocache.ts.
+  'sdk/src/adapters/unstorage.ts',
+  // It declares the public type of the class `Cache`.
+  'sdk/src/cache-type.ts',
+])
 
-function exportedFunctionsOf({ statements }: ts.SourceFile): string[] {
+/** Returns the names of the functions, classes and types that a file defines and exports. */
+function exportedNamesOf({ statements }: ts.SourceFile): string[] {
   return statements.flatMap((statement) => {
     const modifiers = ts.canHaveModifiers(statement) ? ts.getModifiers(statement) : undefined
     if (!modifiers?.some(({ kind }) => kind === ts.SyntaxKind.ExportKeyword)) return []
-    if (ts.isFunctionDeclaration(statement)) return statement.name?.text ?? []
+    if (ts.isFunctionDeclaration(statement) || ts.isClassDeclaration(statement)) return statement.name?.text ?? []
+    if (ts.isInterfaceDeclaration(statement) || ts.isTypeAliasDeclaration(statement)) return statement.name.text
     if (!ts.isVariableStatement(statement)) return []
     const functions = statement.declarationList.declarations.filter(({ initializer }) => ts.isFunctionLike(initializer))
     return functions.map(({ name }) => name.getText())
   })
 }
 
-/** Returns one message for each name under which several files export a function. */
-function repeatedFunctions(sources: readonly ts.SourceFile[]): string[] {
+/** Returns one message for each name that several files define and export. */
+function repeatedNames(sources: readonly ts.SourceFile[]): string[] {
   const files: Graph = new Map()
   for (const source of sources.filter(({ fileName }) => !repeatsPublicNames.has(fileName)))
-    for (const name of exportedFunctionsOf(source)) files.set(name, (files.get(name) ?? new Set()).add(source.fileName))
+    for (const name of exportedNamesOf(source)) files.set(name, (files.get(name) ?? new Set()).add(source.fileName))
   return [...files].filter(([, { size }]) => size > 1).map(([name, paths]) => `${name} is in ${[...paths].join(', ')}`)
 }
 
 for (const place of packages) {
   const sources = sourcesOf(place)
 
-  test(`no two files of ${place} export a function of the same name`, async (t) => {
-    t.strictSame(repeatedFunctions(sources), [])
+  test(`no two files of ${place} export a function or type of the same name`, async (t) => {
+    t.strictSame(repeatedNames(sources), [])
   })
 
   test(`${place} has no import cycles, and uses V8 flags and Node.js internals only in tuning/`, async (t) => {
@@ -203,17 +212,20 @@ for (const place of packages) {
   })
 }
 
-test('the check of names detects a second exported function, but no overload or private one', async (t) => {
+test('the check of names detects a second exported function or type, but no overload or private one', async (t) => {
   const overloaded = sourceOf('a', 'export function f(): void\nexport function f(x?: number) {}')
   const rows: [code: string, isRepeated: boolean][] = [
     ['export async function f() {}', true],
     ['export const f = () => {}', true],
+    ['export class f {}', true],
+    ['export interface f {}', true],
+    ['export type f = 1', true],
     ['export function g() {}', false],
     ['function f() {}', false],
     ["export { f } from './a'", false],
   ]
   for (const [code, isRepeated] of rows)
-    t.strictSame(repeatedFunctions([overloaded, sourceOf('b', code)]), isRepeated ? ['f is in a, b'] : [], code)
+    t.strictSame(repeatedNames([overloaded, sourceOf('b', code)]), isRepeated ? ['f is in a, b'] : [], code)
 })
 
 test('no port of the node imports another, and no floor imports a higher one, not even types', async (t) => {

@@ -8,7 +8,7 @@
  * keeps the process alive: if nothing else does, the job can never end, and its lock should expire.
  */
 import { RingholdError, type Version } from '../protocol/index.ts'
-import type { Grant, LockKey } from './lock-key.ts'
+import type { LockGrant, LockKey } from './lock-key.ts'
 
 const renewalsPerTtl = 3
 /** The longest delay before a failed renewal is repeated. With a short TTL, it is a tenth of the renewal interval. */
@@ -31,7 +31,7 @@ export class Holder {
   #cancelExpiry = () => {}
 
   /** Starts renewing the lock. If it is lost, `job` is aborted and `onLoss` is called. */
-  constructor(lock: LockKey, { id, version, sentMs }: Grant, job: AbortController, onLoss: () => void) {
+  constructor(lock: LockKey, { id, version, sentMs }: LockGrant, job: AbortController, onLoss: () => void) {
     this.#lock = lock
     this.id = id
     this.#job = job

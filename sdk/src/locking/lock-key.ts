@@ -38,7 +38,7 @@ export interface LockingCache {
 }
 
 /** A confirmed write of a lock. */
-export interface Grant {
+export interface LockGrant {
   readonly id: string
   readonly version: Version
   /** When the write was sent. The TTL cannot have started earlier. */
@@ -108,7 +108,7 @@ export class LockKey {
    * every round or the lock is kept for a waiter. If it rejects, it leaves no lock behind, as far as the fleet can be
    * reached.
    */
-  async acquire(signal: AbortSignal): Promise<Grant | string> {
+  async acquire(signal: AbortSignal): Promise<LockGrant | string> {
     const { clock, abandoned } = this.locks
     let lateMs: number | undefined
     for (let round = 0; round < roundsMax; round++) {

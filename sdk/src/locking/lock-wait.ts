@@ -12,7 +12,7 @@ import { callSites } from '../call/deadlocks.ts'
 import { newLeaseId } from '../loading/lease.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort, untilAborted } from '../time/aborts.ts'
-import type { Grant, LockKey } from './lock-key.ts'
+import type { LockGrant, LockKey } from './lock-key.ts'
 import type { LockCaller, LockQueue, LockSettings } from './lock-queue.ts'
 import type { Locks } from './locks.ts'
 
@@ -47,7 +47,7 @@ export class LockWait {
   }
 
   /** Tries to take the lock until `waitMs` has passed. The last attempt decides between undefined and an error. */
-  async take(): Promise<Grant | undefined> {
+  async take(): Promise<LockGrant | undefined> {
     try {
       return this.#isFirst || (await this.#waitInClient()) ? await this.#waitAtCoordinator() : undefined
     } finally {
@@ -127,7 +127,7 @@ export class LockWait {
     })
   }
 
-  async #waitAtCoordinator(): Promise<Grant | undefined> {
+  async #waitAtCoordinator(): Promise<LockGrant | undefined> {
     const { clock } = this.#locks
     const signal = this.#signal
     const firstMs = clock.now()
@@ -157,7 +157,7 @@ export class LockWait {
     return this.#lock.requestTurn(this.#place, this.#leftMs, this.#signal)
   }
 
-  async #attempt(): Promise<Grant | undefined> {
+  async #attempt(): Promise<LockGrant | undefined> {
     const result = await this.#lock.acquire(this.#signal)
     this.#queue.note('taken')
     if (typeof result === 'string') return void this.#checkForDeadlock(result)

@@ -12,20 +12,20 @@ import { builtinClientOf } from '../tuning/reused-buffer-socket.ts'
 import { type TlsSource, withCaProblem } from './tls.ts'
 import { ConnectTimeout, ownContext, type TlsOptions } from './upgrade.ts'
 
-export interface Abortable {
+export interface AbortableRequest {
   abort(reason: Error): void
 }
 
 /** Receives the progress of a request. It can serve as undici's `DispatchHandler`. */
 export interface ResponseHandler {
   /** Called when the request has a connection. */
-  onRequestStart(controller: Abortable): void
-  onResponseStart(controller: Abortable, status: number, headers: HttpReply['headers']): void
-  onResponseData(controller: Abortable, chunk: Uint8Array): void
+  onRequestStart(controller: AbortableRequest): void
+  onResponseStart(controller: AbortableRequest, status: number, headers: HttpReply['headers']): void
+  onResponseData(controller: AbortableRequest, chunk: Uint8Array): void
   onResponseEnd(): void
   /** Called instead of `onResponseError` if a request that is safe to repeat has found its reused connection closed. */
   onStaleConnection(): void
-  onResponseError(controller: Abortable | undefined, cause: Error): void
+  onResponseError(controller: AbortableRequest | undefined, cause: Error): void
 }
 
 export interface PoolRequest {
@@ -41,7 +41,7 @@ export interface HttpPool {
    * Sends a request, and reports its progress to the handler. Returns a controller if the request can be aborted while
    * it waits for a connection.
    */
-  dispatch(request: PoolRequest, handler: ResponseHandler): Abortable | undefined
+  dispatch(request: PoolRequest, handler: ResponseHandler): AbortableRequest | undefined
   /** Closes the pool gracefully, and resolves when the requests in flight have completed. It never rejects. */
   close(): Promise<void>
   /** Closes the pool immediately, failing the requests in flight. */
@@ -119,7 +119,7 @@ export class UndiciPool implements HttpPool {
     this.#prefix = new URL(options.url).pathname.replace(/\/$/, '')
   }
 
-  dispatch(request: PoolRequest, handler: ResponseHandler): Abortable | undefined {
+  dispatch(request: PoolRequest, handler: ResponseHandler): AbortableRequest | undefined {
     if (globalThis.setImmediate !== realSetImmediate) return this.#fallback.dispatch(request, handler)
     this.#pool ??= this.#open()
     void this.#pool.then((pool) => {
@@ -216,7 +216,7 @@ export class BuiltinPool implements HttpPool {
     this.#options = options
   }
 
-  dispatch({ method, path, headers, body }: PoolRequest, handler: ResponseHandler): Abortable {
+  dispatch({ method, path, headers, body }: PoolRequest, handler: ResponseHandler): AbortableRequest {
     const { url, tls, connectTimeoutMs, lookup } = this.#options
     // As a part of the URL, the path would lose a key or a tag that is "..".
     const target = { method, headers, lookup, path: new URL(url).pathname.replace(/\/$/, '') + path }

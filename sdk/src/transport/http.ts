@@ -4,7 +4,7 @@ import { AsyncResource } from 'node:async_hooks'
 import { errorOf, type HttpReply, isProxyFailure, RingholdError } from '../protocol/index.ts'
 import { type AttemptFailure, connectionFailure } from './attempt.ts'
 import { type Authenticator, type NodeReply, renewalsMax, type TokenHeaders } from './credentials.ts'
-import type { Abortable, HttpPool, ResponseHandler } from './http-pools.ts'
+import type { AbortableRequest, HttpPool, ResponseHandler } from './http-pools.ts'
 
 export interface ExchangeRequest {
   readonly method: 'GET' | 'DELETE' | 'POST'
@@ -43,7 +43,7 @@ export class HttpExchange implements ResponseHandler {
   readonly #target: HttpTarget
   readonly #request: ExchangeRequest
   readonly #onEnd: (exchanged: Exchanged) => void
-  #controller: Abortable | undefined
+  #controller: AbortableRequest | undefined
   /** Whether the request has left the pool's queue, so that the node may have received it. */
   #isSent = false
   #hasEnded = false
@@ -76,19 +76,19 @@ export class HttpExchange implements ResponseHandler {
     this.#controller?.abort(aborted)
   }
 
-  onRequestStart(controller: Abortable): void {
+  onRequestStart(controller: AbortableRequest): void {
     this.#isSent = true
     this.#controller = controller
     if (this.#hasEnded) controller.abort(aborted)
   }
 
-  onResponseStart(_controller: Abortable, status: number, headers: HttpReply['headers']): void {
+  onResponseStart(_controller: AbortableRequest, status: number, headers: HttpReply['headers']): void {
     this.#status = status
     this.#headers = headers
     this.#receive = this.#request.onResponse?.(status, headers)
   }
 
-  onResponseData(controller: Abortable, chunk: Uint8Array): void {
+  onResponseData(controller: AbortableRequest, chunk: Uint8Array): void {
     if (this.#hasEnded) return
     if (this.#receive !== undefined) {
       this.#receive(chunk)
@@ -126,7 +126,7 @@ export class HttpExchange implements ResponseHandler {
     )
   }
 
-  onResponseError(_controller: Abortable | undefined, cause: Error): void {
+  onResponseError(_controller: AbortableRequest | undefined, cause: Error): void {
     if (cause instanceof RingholdError) this.#end({ type: 'reply', error: cause, ring: undefined })
     else this.#end(connectionFailure(this.#target.url, { isSent: this.#isSent, cause }))
   }

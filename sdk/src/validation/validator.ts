@@ -21,7 +21,7 @@ import { checkSchema, type SchemaResult, type StandardSchema, summaryOf } from '
 export type Verdict = { readonly output: unknown; readonly error?: undefined } | { readonly error: RingholdError }
 
 /** A value in its stored form, such as a set command. */
-export type Written = Encoded & { readonly key: string }
+export type StoredForm = Encoded & { readonly key: string }
 
 const advice = {
   read: 'It counts as a miss. That is expected after the schema has changed.',
@@ -97,7 +97,7 @@ export class Validator {
   }
 
   /** Validates values that are about to be stored. The result is a promise only if the schema returns one. */
-  verdictsOf(writes: readonly Written[], call: CallOptions): Verdict[] | Promise<Verdict[]> {
+  verdictsOf(writes: readonly StoredForm[], call: CallOptions): Verdict[] | Promise<Verdict[]> {
     const pending = writes.map(({ key, value, contentType }) =>
       this.#judge(key, () => copyOfEncoded({ value, contentType: unmarkedType(contentType) }, this.#codec), 'write'),
     )
@@ -105,7 +105,7 @@ export class Validator {
   }
 
   /** Throws RINGHOLD_BAD_VALUE if a value is invalid. If the schema is asynchronous, the returned promise rejects. */
-  check(writes: readonly Written[], call: CallOptions): Promise<void> | undefined {
+  check(writes: readonly StoredForm[], call: CallOptions): Promise<void> | undefined {
     const verdicts = this.verdictsOf(writes, call)
     if (!Array.isArray(verdicts)) return verdicts.then((settled) => settled.forEach(outputOf))
     verdicts.forEach(outputOf)
@@ -113,7 +113,7 @@ export class Validator {
   }
 
   /** Returns the output for a value that is about to be stored. Rejects with RINGHOLD_BAD_VALUE. */
-  async outputOfWritten(write: Written, call: CallOptions): Promise<unknown> {
+  async outputOfWritten(write: StoredForm, call: CallOptions): Promise<unknown> {
     return outputOf((await this.verdictsOf([write], call))[0] as Verdict)
   }
 

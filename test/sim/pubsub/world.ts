@@ -4,11 +4,11 @@
  * can still arrive after that.
  */
 import { isGone, type View } from '@ringhold/sdk/membership'
-import { Broker, type OutgoingRequest } from '#node/pubsub/broker.js'
-import type { ExchangeResult } from '#node/pubsub/exchange.js'
+import { Broker, type BrokerRequest } from '#node/pubsub/broker.js'
+import type { BrokerResult } from '#node/pubsub/exchange.js'
 import { type Grants, unrestrictedGrants } from '#node/pubsub/grants.js'
 import type { Kind, Message, Publication, Subscriber } from '#node/pubsub/message.js'
-import { type PeerReply, peerProtocol } from '#node/pubsub/peer-protocol.js'
+import { type BrokerReply, peerProtocol } from '#node/pubsub/peer-protocol.js'
 import { tickMs } from '#node/pubsub/remote-broker.js'
 import { SimFleet, type SimProcess, urlOf } from '../fleet.ts'
 
@@ -147,11 +147,11 @@ export class World {
     return this.nodes.find((node) => node.process === process)
   }
 
-  #send(from: SimProcess, { request, completed }: OutgoingRequest): void {
+  #send(from: SimProcess, { request, completed }: BrokerRequest): void {
     const { fleet } = this
     this.requests++
     let isOpen = true
-    const complete = (result: ExchangeResult): void => {
+    const complete = (result: BrokerResult): void => {
       if (isOpen) completed(result)
       isOpen = false
     }
@@ -199,11 +199,11 @@ function transferred<Result>(read: () => Result): Result {
 }
 
 const viaWire = {
-  request(request: OutgoingRequest['request']) {
+  request(request: BrokerRequest['request']) {
     writer.request(1, request)
     return transferred(() => reader.request())
   },
-  reply(reply: PeerReply) {
+  reply(reply: BrokerReply) {
     writer.reply(1, reply)
     return transferred(() => reader.reply())
   },

@@ -6,7 +6,7 @@ import { el, field } from './elements.ts'
 import { keyButton } from './key-links.ts'
 import type { Live } from './live.ts'
 import { StatusLine } from './status-line.ts'
-import { type Column, Table } from './table.ts'
+import { Table, type TableColumn } from './table.ts'
 
 export class CollectionView {
   readonly element: HTMLElement
@@ -120,7 +120,7 @@ export class CollectionView {
   }
 }
 
-function columnsOf({ type }: CollectionKey, open: (row: ElementRow) => void): Column<ElementRow>[] {
+function columnsOf({ type }: CollectionKey, open: (row: ElementRow) => void): TableColumn<ElementRow>[] {
   const column = (title: string, classes: string, textOf: (row: ElementRow) => string | undefined) => ({
     title,
     class: classes,

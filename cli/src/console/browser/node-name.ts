@@ -2,7 +2,7 @@
 import type { NodeSnapshot } from '../fleet-snapshot.ts'
 import { el } from './elements.ts'
 import type { Live } from './live.ts'
-import type { Column } from './table.ts'
+import type { TableColumn } from './table.ts'
 
 /** Creates an element with a node's colour dot and name. */
 export function nodeName(live: Live, name: string): HTMLElement {
@@ -25,7 +25,7 @@ export function showStatus(cell: HTMLElement, { status, silence }: NodeSnapshot)
 }
 
 /** Returns the first two columns of a table of nodes: the name and the status. */
-export function nodeColumns(live: Live): Column<NodeSnapshot>[] {
+export function nodeColumns(live: Live): TableColumn<NodeSnapshot>[] {
   return [
     { title: 'Node', value: ({ name }) => name, create: ({ name }) => nodeName(live, name) },
     { title: 'Status', value: ({ status }) => status, update: showStatus },

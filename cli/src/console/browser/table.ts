@@ -7,7 +7,7 @@ const rowsPerStep = 100
 
 type SortValue = string | number | undefined
 
-export interface Column<T> {
+export interface TableColumn<T> {
   readonly title: string
   /** The CSS classes of the column's cells. */
   readonly class?: string
@@ -21,7 +21,7 @@ export interface Column<T> {
   readonly update?: (cell: HTMLElement, item: T) => void
 }
 
-export function textColumn<T>(title: string, value: (item: T) => string, classes = ''): Column<T> {
+export function textColumn<T>(title: string, value: (item: T) => string, classes = ''): TableColumn<T> {
   return { title, class: classes, value, update: (cell, item) => setText(cell, value(item)) }
 }
 
@@ -30,7 +30,7 @@ export function numberColumn<T>(
   value: (item: T) => number | undefined,
   format: (value: number) => string = countText,
   classes = '',
-): Column<T> {
+): TableColumn<T> {
   const update = (cell: HTMLElement, item: T) => {
     const number = value(item)
     setText(cell, number === undefined ? '–' : format(number))
@@ -39,7 +39,7 @@ export function numberColumn<T>(
 }
 
 /** Returns a column that shows a fraction as a percentage with a bar. */
-export function shareColumn<T>(title: string, value: (item: T) => number | undefined, classes = ''): Column<T> {
+export function shareColumn<T>(title: string, value: (item: T) => number | undefined, classes = ''): TableColumn<T> {
   const column = numberColumn(title, value, percentText, `share ${classes}`)
   const update = (cell: HTMLElement, item: T) => {
     column.update?.(cell, item)
@@ -52,7 +52,7 @@ export interface TableOptions<T> {
   /** The table's name for screen readers. */
   readonly label: string
   readonly class?: string
-  readonly columns: readonly Column<T>[]
+  readonly columns: readonly TableColumn<T>[]
   /** Returns a string that identifies a row across updates. */
   readonly keyOf: (item: T) => string
   /** Whether to draw all rows, because the caller loads them page by page. */
@@ -65,11 +65,11 @@ const collator = new Intl.Collator('en-US', { numeric: true })
 export class Table<T> implements Component<readonly T[]> {
   /** The table with its button. It is hidden while there are no rows. */
   readonly element: HTMLElement
-  readonly #heads: ReadonlyMap<Column<T>, HTMLElement>
+  readonly #heads: ReadonlyMap<TableColumn<T>, HTMLElement>
   readonly #rows: KeyedList<T>
   readonly #more = el('button', { type: 'button', class: 'more', click: () => this.#extend() })
   #items: readonly T[] = []
-  #order: { readonly column: Column<T>; readonly isDescending: boolean } | undefined
+  #order: { readonly column: TableColumn<T>; readonly isDescending: boolean } | undefined
   #rowCount: number
 
   constructor({ label, class: classes = '', columns, keyOf, isPaged }: TableOptions<T>) {
@@ -98,14 +98,14 @@ export class Table<T> implements Component<readonly T[]> {
       setText(this.#more, `Show more (${countText(this.#rowCount)} of ${countText(items.length)})`)
   }
 
-  #headOf(column: Column<T>): HTMLElement {
+  #headOf(column: TableColumn<T>): HTMLElement {
     const title = column.value
       ? el('button', { type: 'button', class: 'plain sort', click: () => this.#sortBy(column) }, column.title)
       : column.title
     return el('th', { scope: 'col', class: column.class ?? '' }, title)
   }
 
-  #sortBy(column: Column<T>): void {
+  #sortBy(column: TableColumn<T>): void {
     const isDescending = this.#order?.column === column ? !this.#order.isDescending : column.isDescending === true
     this.#order = { column, isDescending }
     for (const head of this.#heads.values()) head.removeAttribute('aria-sort')
@@ -135,7 +135,7 @@ function compare(a: SortValue, b: SortValue, direction: number): number {
   return direction * (typeof a === 'number' ? a - Number(b) : collator.compare(a, String(b)))
 }
 
-function rowOf<T>(columns: readonly Column<T>[], first: T): Component<T> {
+function rowOf<T>(columns: readonly TableColumn<T>[], first: T): Component<T> {
   const cells = columns.map((column, index) => {
     // A narrow screen stacks the cells of some tables, and labels each with its `data-title`.
     const attributes = { class: column.class ?? '', 'data-title': column.title }

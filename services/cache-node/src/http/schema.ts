@@ -23,7 +23,7 @@ declare module 'fastify' {
      * The route's replies, by HTTP status. A string instead of a `Reply` is the media type of a text body. JSON bodies
      * are described in `response`. Errors that every route can return need not be listed.
      */
-    readonly replies?: Readonly<Record<number, Reply | string>>
+    readonly replies?: Readonly<Record<number, ReplyDescription | string>>
     /** More HTTP error statuses that the route can return. Their descriptions come from the table of error codes. */
     readonly errors?: readonly number[]
   }
@@ -40,7 +40,7 @@ export interface Destruction {
 export type Content = Readonly<Record<string, TSchema>>
 
 /** Describes one reply of a route. */
-export interface Reply {
+export interface ReplyDescription {
   readonly description: string
   readonly content?: Content
   readonly headers?: readonly ResponseHeader[]

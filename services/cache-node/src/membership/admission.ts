@@ -60,7 +60,7 @@ export interface AdmissionEvents {
   readonly unknownAt: (peerUrl: string) => void
 }
 
-export class Admission {
+export class MemberAdmission {
   readonly #core: MembershipCore
   readonly #builder: MessageBuilder
   readonly #events: AdmissionEvents

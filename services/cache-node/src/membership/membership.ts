@@ -32,7 +32,7 @@
  */
 import { AwakeClock, type Member, type View } from '@ringhold/sdk/membership'
 import { type ErrorCode, RingholdError } from '@ringhold/sdk/protocol'
-import { Admission } from './admission.ts'
+import { MemberAdmission } from './admission.ts'
 import { BrokenLinks } from './broken-links.ts'
 import { type DetectorCounts, MembershipCore } from './core.ts'
 import { Detector } from './detector.ts'
@@ -106,7 +106,7 @@ export class Membership {
   readonly #aloneWarning: AloneWarning
   readonly #unreachedWarning: UnreachedWarning
   readonly #nameConflict: NameConflict
-  readonly #admission: Admission
+  readonly #admission: MemberAdmission
   readonly #links: BrokenLinks
   readonly #successorSearch: SuccessorSearch
   #clock: AwakeClock
@@ -191,7 +191,7 @@ export class Membership {
     this.#quickProbes = new QuickProbes(core, builder)
     this.#reconnector = new Reconnector(core, builder, (peerUrl) => this.#pushPull.hint(peerUrl))
     this.#seeds = new Seeds(core, this.#pushPull)
-    this.#admission = new Admission(core, builder, {
+    this.#admission = new MemberAdmission(core, builder, {
       admitted: () => this.#onAdmitted(),
       notify: (name) => this.#disseminator.contact(name),
       unknownAt: (peerUrl) => this.#pushPull.hint(peerUrl),

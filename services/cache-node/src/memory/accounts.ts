@@ -100,7 +100,7 @@ export class InputBuffers extends Buffers implements FrameRoom {
   }
 }
 
-export interface Sender {
+export interface OutputSender {
   /**
    * Writes bytes to the client and returns whether the caller may reuse them at once. If not, they must stay unchanged
    * until `done` is called or the connection has closed.
@@ -134,7 +134,7 @@ export class OutputBuffers extends Buffers implements WriterMemory {
   }
 
   /** Sends what a writer has written. A borrowed buffer is returned when the client has read it. */
-  send(writer: FrameWriter, sender: Sender): void {
+  send(writer: FrameWriter, sender: OutputSender): void {
     if (writer.length === 0) return
     if (writer.isLent) {
       const { bytes, buffer } = writer.handOver()

@@ -8,13 +8,13 @@
  * and its transport have both closed, because the transport may send from a borrowed buffer until then.
  */
 import type { Holder } from '../memory/account.ts'
-import type { Sender } from '../memory/accounts.ts'
+import type { OutputSender } from '../memory/accounts.ts'
 import { acceptBurst } from './accept-burst.ts'
 import { followUps } from './follow-ups.ts'
 import { TimeSlice, type TimeSliceOptions } from './time-slice.ts'
 
 /** A reader's transport: a socket (socket-transport.ts), or an HTTP request and its reply. */
-export interface Transport extends Sender {
+export interface Transport extends OutputSender {
   /** Returns whether more than `bytes` wait to be sent. The transport calls `drained` when the client catches up. */
   isFull(bytes: number): boolean
   /** Returns a number that changes when the client reads its output, or undefined if none is waiting. */

@@ -16,7 +16,7 @@ import {
   writeError,
 } from '@ringhold/sdk/protocol'
 import { messageBytesMax, type PeerMessage, parsePeerMessage } from '../membership/membership.ts'
-import type { MessageReader, MessageWriter, Protocol } from './protocol.ts'
+import type { MessageReader, MessageWriter, PeerProtocol } from './protocol.ts'
 
 /** Counts the bytes of gossip messages sent and received. */
 export interface Traffic {
@@ -34,7 +34,7 @@ const frameBytesMax = messageBytesMax + 4_096
  */
 const writerBytes = 1_024
 
-export type GossipProtocol = Protocol<PeerMessage, PeerMessage>
+export type GossipProtocol = PeerProtocol<PeerMessage, PeerMessage>
 
 export function gossipProtocol(traffic: Traffic): GossipProtocol {
   return {

@@ -18,7 +18,7 @@ import { isRefused } from '../net/reachability.ts'
 import { OpenRequests } from '../replication/open-requests.ts'
 import { Connection } from './connection.ts'
 import type { Keyring, SessionKeys } from './keyring.ts'
-import type { MessageReader, MessageWriter, Protocol } from './protocol.ts'
+import type { MessageReader, MessageWriter, PeerProtocol } from './protocol.ts'
 
 /**
  * The result of a request to a peer. 'refused' means that the intended node is not listening at its address. 'failed'
@@ -30,7 +30,7 @@ export type LinkResult<Reply> =
 
 export interface PeerLinkOptions<Request, Reply> {
   readonly url: string
-  readonly protocol: Protocol<Request, Reply>
+  readonly protocol: PeerProtocol<Request, Reply>
   /** Additional headers for the HTTP upgrade request. */
   readonly headers?: Readonly<Record<string, string>>
   readonly pool: BufferPool

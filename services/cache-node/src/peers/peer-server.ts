@@ -8,10 +8,10 @@ import type { AcceptedUpgrade, UpgradeOffer } from '../session/upgrade.ts'
 import { Connection } from './connection.ts'
 import type { Keyring, SessionKeys } from './keyring.ts'
 import { certificateRefusal } from './peer-certificate.ts'
-import type { MessageWriter, Protocol } from './protocol.ts'
+import type { MessageWriter, PeerProtocol } from './protocol.ts'
 
 export interface PeerServerOptions<Request, Reply> {
-  readonly protocol: Protocol<Request, Reply>
+  readonly protocol: PeerProtocol<Request, Reply>
   readonly pool: BufferPool
   readonly keyring: Keyring
   /** Returns the error with which to reject an upgrade request, or undefined to accept it. */

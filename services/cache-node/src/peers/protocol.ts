@@ -41,7 +41,7 @@ export interface ProtocolExtensions {
   readonly refuseIfTooOld: (peerCapabilities: number, address: string | undefined) => RingholdError | undefined
 }
 
-export interface Protocol<Request, Reply> {
+export interface PeerProtocol<Request, Reply> {
   /** The protocol name in the HTTP Upgrade header. */
   readonly name: string
   readonly path: string

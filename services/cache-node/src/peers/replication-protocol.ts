@@ -18,7 +18,7 @@ import type { BufferPool } from '../memory/buffer-pool.ts'
 import type { PeerEnvelope, PeerReply, PeerRequest } from '../replication/wire/messages.ts'
 import { PeerReader } from '../replication/wire/peer-reader.ts'
 import { PeerWriter } from '../replication/wire/peer-writer.ts'
-import type { Protocol } from './protocol.ts'
+import type { PeerProtocol } from './protocol.ts'
 
 export interface ReplicationRequest {
   readonly envelope: PeerEnvelope
@@ -30,7 +30,7 @@ export interface ReplicationReply {
   readonly reply: PeerReply
 }
 
-export type ReplicationProtocol = Protocol<ReplicationRequest, ReplicationReply>
+export type ReplicationProtocol = PeerProtocol<ReplicationRequest, ReplicationReply>
 
 export interface ReplicationProtocolOptions {
   readonly self: string

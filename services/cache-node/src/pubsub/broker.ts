@@ -13,9 +13,9 @@ import { RingholdError, selfChecks } from '@ringhold/sdk/protocol'
 import { hash32 } from '@ringhold/sdk/ring'
 import { messageQueueBytesMax } from '../memory/sizes.ts'
 import {
+  type BrokerResult,
   type ExchangeReply,
   type ExchangeRequest,
-  type ExchangeResult,
   type Item,
   isQuery,
   type Progress,
@@ -52,10 +52,10 @@ export interface BrokerOptions {
   readonly onWork: () => void
 }
 
-export interface OutgoingRequest {
+export interface BrokerRequest {
   readonly request: ExchangeRequest
   /** Must be called exactly once. */
-  readonly completed: (result: ExchangeResult) => void
+  readonly completed: (result: BrokerResult) => void
 }
 
 export interface BrokerStats {
@@ -295,13 +295,13 @@ export class Broker {
     for (const peer of this.#peers.values()) peer.audit(this.#sequence)
   }
 
-  takeRequests(): OutgoingRequest[] {
+  takeRequests(): BrokerRequest[] {
     const { self, origin } = this.#options
-    const requests: OutgoingRequest[] = []
+    const requests: BrokerRequest[] = []
     for (const [to, peer] of this.#peers) {
       const part = peer.takeRequest()
       if (part === undefined) continue
-      const completed = (result: ExchangeResult): void => {
+      const completed = (result: BrokerResult): void => {
         if (this.#peers.get(to) !== peer) return
         // A gap must be known before subscriptions are confirmed, because it does not concern those.
         if (typeof result !== 'string') this.#noteLoss(result)

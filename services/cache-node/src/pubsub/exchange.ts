@@ -51,4 +51,4 @@ export interface ExchangeReply extends Progress {
 }
 
 /** 'refused' means that the process does not listen at its address. */
-export type ExchangeResult = ExchangeReply | 'refused' | 'failed'
+export type BrokerResult = ExchangeReply | 'refused' | 'failed'

@@ -20,20 +20,20 @@ import {
   writeError,
 } from '@ringhold/sdk/protocol'
 import { subscriptionBytesMax } from '../memory/sizes.ts'
-import type { MessageReader, MessageWriter, Protocol } from '../peers/protocol.ts'
+import type { MessageReader, MessageWriter, PeerProtocol } from '../peers/protocol.ts'
 import { type ExchangeReply, type ExchangeRequest, type Item, isQuery, type Progress } from './exchange.ts'
 import { slotCount } from './interest.ts'
 import { kinds } from './message.ts'
 
 /** A reply without content means that the request was meant for another process. */
-export type PeerReply = ExchangeReply | undefined
+export type BrokerReply = ExchangeReply | undefined
 
 const [requestType, replyType, misdirectedType] = [130, 131, 132]
 const [countTag, listTag] = [2, 3]
 /** The largest frame lists all names of a node, which take less than half of the memory of their subscriptions. */
 const frameBytesMax = 2 * subscriptionBytesMax
 
-export const peerProtocol: Protocol<ExchangeRequest, PeerReply> = {
+export const peerProtocol: PeerProtocol<ExchangeRequest, BrokerReply> = {
   name: 'ringhold-channels/1',
   path: '/v1/peer/channels',
   isSequential: false,
@@ -44,7 +44,7 @@ export const peerProtocol: Protocol<ExchangeRequest, PeerReply> = {
   refuse: writeError,
 }
 
-class ExchangeReader extends FrameReader implements MessageReader<ExchangeRequest, PeerReply> {
+class ExchangeReader extends FrameReader implements MessageReader<ExchangeRequest, BrokerReply> {
   readonly recordsRead = 0
   #frame: Buffer = Buffer.alloc(0)
 
@@ -58,7 +58,7 @@ class ExchangeReader extends FrameReader implements MessageReader<ExchangeReques
     return { ...progress, from, to, lacksInterest, interest, items }
   }
 
-  reply(): PeerReply {
+  reply(): BrokerReply {
     if (this.type === frameTypes.error) throw readAnswer(this) as RingholdError
     if (this.type === misdirectedType) return undefined
     const progress = this.#begin(replyType)
@@ -121,7 +121,7 @@ class ExchangeReader extends FrameReader implements MessageReader<ExchangeReques
 /** From this length on, a call of the native encoder is faster than a loop. */
 const nativeFromChars = 64
 
-class ExchangeWriter extends FrameWriter implements MessageWriter<ExchangeRequest, PeerReply> {
+class ExchangeWriter extends FrameWriter implements MessageWriter<ExchangeRequest, BrokerReply> {
   request(id: number, request: ExchangeRequest): boolean {
     const { from, to, lacksInterest, interest, items } = request
     this.#begin(requestType, id, request)
@@ -138,7 +138,7 @@ class ExchangeWriter extends FrameWriter implements MessageWriter<ExchangeReques
     return true
   }
 
-  reply(id: number, reply: PeerReply): boolean {
+  reply(id: number, reply: BrokerReply): boolean {
     if (reply === undefined) this.begin(misdirectedType, id, 0)
     else {
       this.#begin(replyType, id, reply)

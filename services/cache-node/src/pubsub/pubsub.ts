@@ -9,11 +9,11 @@ import { PeerServer } from '../peers/peer-server.ts'
 import { headersTo, misaddressed } from '../peers/replication-protocol.ts'
 import { defaultReplicationSettings } from '../replication/settings.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
-import { Broker, type OutgoingRequest } from './broker.ts'
+import { Broker, type BrokerRequest } from './broker.ts'
 import type { ExchangeRequest } from './exchange.ts'
 import { Listings } from './listings.ts'
 import { Outboxes } from './outboxes.ts'
-import { type PeerReply, peerProtocol } from './peer-protocol.ts'
+import { type BrokerReply, peerProtocol } from './peer-protocol.ts'
 import { tickMs } from './remote-broker.ts'
 
 export interface PubSubOptions {
@@ -31,11 +31,11 @@ export class PubSub {
   readonly broker: Broker
   readonly outboxes: Outboxes
   readonly listings: Listings
-  readonly server: PeerServer<ExchangeRequest, PeerReply>
+  readonly server: PeerServer<ExchangeRequest, BrokerReply>
   readonly #options: PubSubOptions
   /** The links by the instance id of the peer. A link connects only when it is used. */
-  readonly #links = new Map<string, PeerLink<ExchangeRequest, PeerReply>>()
-  readonly #inFlight = new Map<number, OutgoingRequest>()
+  readonly #links = new Map<string, PeerLink<ExchangeRequest, BrokerReply>>()
+  readonly #inFlight = new Map<number, BrokerRequest>()
   /** The clients that move to another node before this one stops. */
   readonly #movers = new Set<() => void>()
   readonly #onProblem = (err: Error): void =>

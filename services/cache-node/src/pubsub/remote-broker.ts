@@ -24,9 +24,9 @@ import { violated } from '@ringhold/sdk/protocol'
 import { backlogBytesMax } from '../memory/sizes.ts'
 import { defaultReplicationSettings } from '../replication/settings.ts'
 import {
+  type BrokerResult,
   type ExchangeReply,
   type ExchangeRequest,
-  type ExchangeResult,
   type Item,
   isQuery,
   type Progress,
@@ -214,7 +214,7 @@ export class RemoteBroker {
   }
 
   /** Handles the result of the request in flight. */
-  completed(result: ExchangeResult): void {
+  completed(result: BrokerResult): void {
     const request = this.#inFlight
     this.#inFlight = undefined
     if (request === undefined) violated('a request to a broker completes once')

@@ -15,7 +15,7 @@ import { unpacedFactor } from './settings.ts'
 import type { PeerRequest, RpcResult } from './wire/messages.ts'
 
 /** Starts a step, and calls `done` when it has ended. */
-export type Step = (done: () => void) => void
+export type BackgroundStep = (done: () => void) => void
 
 const restFactor = 2
 /** A joining node rests half as long, because about half of each step runs on that node, which has no clients yet. */
@@ -39,7 +39,7 @@ export class BackgroundWork {
   isUrgent = false
   readonly #context: ReplicationContext
   readonly #rpc: PeerRpc
-  readonly #queue: Step[] = []
+  readonly #queue: BackgroundStep[] = []
   /** The number of paced steps so far, and the earliest time for the next one. */
   #steps = 0
   #nextAt = 0
@@ -91,7 +91,7 @@ export class BackgroundWork {
   }
 
   /** Queues a step ahead of all others. */
-  scheduleFirst(step: Step): void {
+  scheduleFirst(step: BackgroundStep): void {
     this.#queue.unshift(step)
     this.#run()
   }
@@ -134,7 +134,7 @@ export class BackgroundWork {
     this.#isRunning = true
     try {
       while (this.#queue.length > 0 && (!this.isPaced || this.#context.now >= this.#nextAt)) {
-        const step = this.#queue.shift() as Step
+        const step = this.#queue.shift() as BackgroundStep
         step(this.isPaced ? this.#beginPacedStep() : () => {})
       }
     } finally {

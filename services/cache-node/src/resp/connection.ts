@@ -32,7 +32,7 @@ import type { FairShare } from './fair-share.ts'
 import { Input } from './input.ts'
 import type { Refusals } from './refusals.ts'
 import { Requests } from './requests.ts'
-import { Subscriptions } from './subscriptions.ts'
+import { RespSubscriptions } from './subscriptions.ts'
 import type { RespTimeouts } from './timeouts.ts'
 import { HttpRequestError } from './wire/errors.ts'
 
@@ -77,12 +77,12 @@ export interface Shared {
   readonly facts: () => ServerInfo
   readonly unreadiness: () => Unreadiness
   /** The connections whose socket has closed, and that still execute requests. Each has a promise of its end. */
-  readonly finishing: Map<Connection, Promise<void>>
+  readonly finishing: Map<RespConnection, Promise<void>>
   /** When a connection last subscribed. */
   subscribedAt: number
 }
 
-export class Connection extends ClientReader<SocketTransport> implements Caller, Watched {
+export class RespConnection extends ClientReader<SocketTransport> implements Caller, Watched {
   protected readonly input: Input
   readonly #shared: Shared
   readonly #socket: Socket
@@ -130,7 +130,7 @@ export class Connection extends ClientReader<SocketTransport> implements Caller,
     const mayWait = () => !input.balance.hasOverdraft
     const buffers = new OutputBuffers(accounts, this.holder('output', false), mayWait)
     const output = new Output({ transport, buffers, onError: (error) => this.#countError(error), onEmpty: workSoon })
-    const subscriptions = new Subscriptions({
+    const subscriptions = new RespSubscriptions({
       pubsub: backend.pubsub,
       socket,
       output,

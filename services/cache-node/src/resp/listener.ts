@@ -15,7 +15,7 @@ import type { OversizedWrites } from '../observability/oversized-writes.ts'
 import type { RespStats } from '../observability/resp-stats.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
 import type { ServerInfo } from './commands/command.ts'
-import { Connection, type Shared } from './connection.ts'
+import { RespConnection, type Shared } from './connection.ts'
 import type { Backend } from './execution/backend.ts'
 import { Arrivals } from './execution/presence.ts'
 import { FairShare } from './fair-share.ts'
@@ -59,7 +59,7 @@ export class RespListener {
   readonly #shared: Shared
   /** All accepted sockets, including those that have not finished the TLS handshake. */
   readonly #sockets = new Set<Socket>()
-  readonly #connections = new Set<Connection>()
+  readonly #connections = new Set<RespConnection>()
   readonly #counters = { acceptedConnections: 0, refusedConnections: 0, commands: 0, errors: 0 }
   #stopTasks: (() => void)[] = []
   #port: number | undefined
@@ -189,7 +189,7 @@ export class RespListener {
       return
     }
     this.#counters.acceptedConnections++
-    const connection = new Connection(socket, this.#shared)
+    const connection = new RespConnection(socket, this.#shared)
     this.#connections.add(connection)
     // Connections that outlive their sockets count against the limit too, and make way for new ones.
     const { finishing } = this.#shared

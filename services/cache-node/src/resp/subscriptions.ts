@@ -12,7 +12,7 @@ import type { Access } from './access.ts'
 import type { Backend } from './execution/backend.ts'
 import type { Output } from './execution/output.ts'
 import { DeferredReply, type Part } from './execution/steps.ts'
-import { type Change, SubscriptionChange } from './execution/subscribing.ts'
+import { type SubscriptionAction, SubscriptionChange } from './execution/subscribing.ts'
 import { encodeConfirmation, messageFormatOf } from './wire/push.ts'
 
 const encodings = { 2: new SharedEncoding(messageFormatOf(2)), 3: new SharedEncoding(messageFormatOf(3)) }
@@ -28,7 +28,7 @@ export interface SubscriptionsOptions {
   readonly onSubscribe: () => void
 }
 
-export class Subscriptions implements Subscriber {
+export class RespSubscriptions implements Subscriber {
   /** The number of subscriptions of all kinds. */
   count = 0
   readonly #options: SubscriptionsOptions
@@ -143,7 +143,7 @@ export class Subscriptions implements Subscriber {
     this.#options.close()
   }
 
-  #stepOf(change: Change): SubscriptionChange {
+  #stepOf(change: SubscriptionAction): SubscriptionChange {
     this.#lastChange = new SubscriptionChange(change, this.isChanging ? this.#lastChange : undefined)
     return this.#lastChange
   }

@@ -1,16 +1,16 @@
 /** Replicates this node's script cache to one peer. Scripts that fail to arrive are resent every second. */
 import { type LinkResult, PeerLink, type PeerLinkOptions } from '../peers/peer-link.ts'
 import { type CachedScript, cachedScriptBytesMax, type ScriptCache } from './script-cache.ts'
-import { encodedBytesOf, type ScriptMessage, sharingProtocol } from './sharing-protocol.ts'
+import { encodedBytesOf, type SharingMessage, sharingProtocol } from './sharing-protocol.ts'
 
 /** Scripts are sent to a peer in pages of about this size. The last script of a page may exceed it. */
 const pageBytes = 65_536
 
-export type Delivery = LinkResult<ScriptMessage>['type']
-type LinkSettings = Omit<PeerLinkOptions<ScriptMessage, ScriptMessage>, 'protocol' | 'onCompleted'>
+export type Delivery = LinkResult<SharingMessage>['type']
+type LinkSettings = Omit<PeerLinkOptions<SharingMessage, SharingMessage>, 'protocol' | 'onCompleted'>
 
 /** Merges a peer's message into the local cache: first any newer `SCRIPT FLUSH`, and then its scripts. */
-export function absorb(cache: ScriptCache, message: ScriptMessage): void {
+export function absorb(cache: ScriptCache, message: SharingMessage): void {
   cache.merge(message)
   for (const script of message.scripts) cache.add(script)
 }
@@ -20,8 +20,8 @@ export class ScriptPeer {
   /** Whether a request to the peer has timed out, and the peer has not answered since. `tick` probes such a peer. */
   isUnresponsive = false
   readonly #cache: ScriptCache
-  readonly #link: PeerLink<ScriptMessage, ScriptMessage>
-  readonly #requests = new Map<number, (result: LinkResult<ScriptMessage>) => void>()
+  readonly #link: PeerLink<SharingMessage, SharingMessage>
+  readonly #requests = new Map<number, (result: LinkResult<SharingMessage>) => void>()
   /** The SHA-1 digests of the scripts that the peer may lack. `#flushedAt` is the last flush that it has confirmed. */
   readonly #unsent: Set<string>
   #flushedAt = 0
@@ -45,7 +45,7 @@ export class ScriptPeer {
     const { clock, flushedAt } = this.#cache
     const id = ++this.#lastId
     this.#link.send(id, { clock, flushedAt, scripts, wanted })
-    const result = await new Promise<LinkResult<ScriptMessage>>((resolve) => this.#requests.set(id, resolve))
+    const result = await new Promise<LinkResult<SharingMessage>>((resolve) => this.#requests.set(id, resolve))
     this.#requests.delete(id)
     if (result.type !== 'failed') this.isUnresponsive = false
     if (result.type === 'reply') {

@@ -15,10 +15,10 @@ import {
 } from '@ringhold/sdk/protocol'
 import { type Script, scriptOf } from '../operations/lua/script.ts'
 import { shaChars } from '../operations/wire/script-call.ts'
-import type { MessageReader, MessageWriter, Protocol } from '../peers/protocol.ts'
+import type { MessageReader, MessageWriter, PeerProtocol } from '../peers/protocol.ts'
 import { type CachedScript, cachedScriptBytesMax, type Stamps } from './script-cache.ts'
 
-export interface ScriptMessage extends Stamps {
+export interface SharingMessage extends Stamps {
   /** The SHA-1 digests of the scripts that the sender requests. */
   readonly wanted: readonly string[]
   readonly scripts: readonly CachedScript[]
@@ -35,7 +35,7 @@ export function encodedBytesOf({ script, owners }: CachedScript): number {
   return bytes
 }
 
-export const sharingProtocol: Protocol<ScriptMessage, ScriptMessage> = {
+export const sharingProtocol: PeerProtocol<SharingMessage, SharingMessage> = {
   name: 'ringhold-scripts/1',
   path: '/v1/peer/scripts',
   isSequential: false,
@@ -46,10 +46,10 @@ export const sharingProtocol: Protocol<ScriptMessage, ScriptMessage> = {
   refuse: writeError,
 }
 
-class ScriptReader extends FrameReader implements MessageReader<ScriptMessage, ScriptMessage> {
+class ScriptReader extends FrameReader implements MessageReader<SharingMessage, SharingMessage> {
   readonly recordsRead = 0
 
-  request(): ScriptMessage {
+  request(): SharingMessage {
     if (this.type !== messageType) throw this.bad('the frame type is not a message about scripts')
     const [clock, flushedAt] = [this.#stamp(), this.#stamp()]
     const wanted = Array.from({ length: this.u16() }, () => this.latin1(shaChars))
@@ -62,7 +62,7 @@ class ScriptReader extends FrameReader implements MessageReader<ScriptMessage, S
     return { clock, flushedAt, wanted, scripts }
   }
 
-  reply(): ScriptMessage {
+  reply(): SharingMessage {
     if (this.type === frameTypes.error) throw readAnswer(this) as RingholdError
     return this.request()
   }
@@ -92,8 +92,8 @@ class ScriptReader extends FrameReader implements MessageReader<ScriptMessage, S
   }
 }
 
-class ScriptWriter extends FrameWriter implements MessageWriter<ScriptMessage, ScriptMessage> {
-  request(id: number, { clock, flushedAt, wanted, scripts }: ScriptMessage): boolean {
+class ScriptWriter extends FrameWriter implements MessageWriter<SharingMessage, SharingMessage> {
+  request(id: number, { clock, flushedAt, wanted, scripts }: SharingMessage): boolean {
     const scriptBytes = scripts.reduce((sum, script) => sum + encodedBytesOf(script), 0)
     this.begin(messageType, id, 0, 20 + shaChars * wanted.length + scriptBytes)
     this.u53(clock)
@@ -112,7 +112,7 @@ class ScriptWriter extends FrameWriter implements MessageWriter<ScriptMessage, S
     return true
   }
 
-  reply(id: number, message: ScriptMessage): boolean {
+  reply(id: number, message: SharingMessage): boolean {
     return this.request(id, message)
   }
 

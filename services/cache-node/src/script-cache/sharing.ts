@@ -18,7 +18,7 @@ import { headersTo, misaddressed } from '../peers/replication-protocol.ts'
 import { defaultReplicationSettings } from '../replication/settings.ts'
 import { ScriptCache } from './script-cache.ts'
 import { absorb, type Delivery, ScriptPeer } from './script-peer.ts'
-import { encodedBytesOf, messageScriptBytesMax, type ScriptMessage, sharingProtocol } from './sharing-protocol.ts'
+import { encodedBytesOf, messageScriptBytesMax, type SharingMessage, sharingProtocol } from './sharing-protocol.ts'
 
 /** How long a command waits for other nodes to reply when it sends, requests or flushes scripts. */
 const { requestTimeoutMs } = defaultReplicationSettings
@@ -34,7 +34,7 @@ export interface ScriptSharingOptions {
 
 export class ScriptSharing {
   readonly cache = new ScriptCache()
-  readonly server: PeerServer<ScriptMessage, ScriptMessage>
+  readonly server: PeerServer<SharingMessage, SharingMessage>
   readonly #options: ScriptSharingOptions
   /** The other live members, by the instance id of their process. */
   readonly #peers = new Map<string, ScriptPeer>()

@@ -15,7 +15,7 @@ import { ExpiredVersions, type KeyFingerprint } from './expired-versions.ts'
 import { StoreInvalidations } from './invalidations.ts'
 import { type EntryDraft, type EntryHeader, replicas, tombstones } from './memory/entry.ts'
 import { Prefetcher } from './prefetcher.ts'
-import { Roles } from './roles.ts'
+import { StoreRoles } from './roles.ts'
 import { StaleSweep } from './stale-sweep.ts'
 import { type EvictedEntry, type EvictionBatch, type KeyLocation, type KeyRange, rangeOf } from './store.ts'
 import { type DeletionBudgets, deletionBudgetsOf, VersionFloors } from './version-floors.ts'
@@ -56,7 +56,7 @@ export class StoreEngine {
   /** The highest eviction threshold that was displaced from `evictionThresholds` for lack of space. */
   highestForgottenEvictionThreshold = 0
   readonly tuner = new Tuner()
-  readonly roles = new Roles()
+  readonly roles = new StoreRoles()
   readonly ownShare: OwnShare
   readonly floors = new VersionFloors()
   readonly invalidations: StoreInvalidations

@@ -14,7 +14,7 @@ import { type HashIndex, tableCount, tableOf, tokenOfTag } from './hash-index.ts
 /** The number of hash index buckets that one call of `next` scans. They hold at most 512 entries. */
 const bucketsPerStep = 64
 
-export class Roles {
+export class StoreRoles {
   /**
    * Whether the store has been told which ring tokens this node coordinates. Until then, evictions are not recorded for
    * replication.

@@ -7,7 +7,7 @@ import type { Caches } from '../../config/caches.ts'
 import { minCopiesField, routeField, tagsField } from '../header-schemas.ts'
 import { conditionHeaders } from '../inputs/unused-headers.ts'
 import { ignoredHeader, warn } from '../inputs/warnings.ts'
-import { type Reply, strict, validTtlMs, WriteQuery } from '../schema.ts'
+import { type ReplyDescription, strict, validTtlMs, WriteQuery } from '../schema.ts'
 import { acceptOnlyJson } from './body.ts'
 import type { KeyChangesOptions } from './changes.ts'
 import { keyUrl, minCopiesOf, tagsOf, ttlMsOfHeaders } from './exchange.ts'
@@ -34,7 +34,7 @@ const common = {
 }
 
 const resultHeaders = [...nodeHeaders, headerNames.copies] as const
-const tooFewCopies: Reply = { ...(writeErrors[503] as Reply), headers: ['cache-status'] }
+const tooFewCopies: ReplyDescription = { ...(writeErrors[503] as ReplyDescription), headers: ['cache-status'] }
 
 const Operation = Type.Object({ type: Type.Enum(collectionOperationTypes), ...collectionArguments }, strict)
 const operate = {

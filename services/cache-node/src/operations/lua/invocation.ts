@@ -3,7 +3,7 @@ import type { Protocol, Reply } from '../wire/reply.ts'
 import type { Request } from '../wire/request.ts'
 
 /** The CPU budget that has been used. Scripts that share one counter also share the limit, `scriptWorkMax`. */
-export interface Work {
+export interface ScriptWork {
   used: number
 }
 
@@ -16,7 +16,7 @@ export interface Invocation {
   /** The protocol of the client that gets the reply. */
   readonly protocol: Protocol
   /** The runtime adds the script's CPU cost to this counter, even if the script fails. `call` may add to it too. */
-  readonly work: Work
+  readonly work: ScriptWork
   /**
    * Executes a command, which must not run another script. The script can catch a CommandError that this returns or
    * throws, unless it is a ScriptAbort.

@@ -1,15 +1,15 @@
 /** The entry points of the Lua runtime. The process has one sandbox, which the first script creates. */
 import type { Reply } from '../wire/reply.ts'
-import type { Invocation, Work } from './invocation.ts'
+import type { Invocation, ScriptWork } from './invocation.ts'
 import { Sandbox } from './sandbox.ts'
 import type { Script } from './script.ts'
 
-export type { Invocation, Work }
+export type { Invocation, ScriptWork }
 
 let sandbox: Sandbox | undefined
 
 /** Compiles a script unless it is cached, and throws a CommandError if that fails. */
-export function compileScript(script: Script, work: Work = { used: 0 }): void {
+export function compileScript(script: Script, work: ScriptWork = { used: 0 }): void {
   sandbox ??= new Sandbox()
   sandbox.compile(script, work)
 }

@@ -11,7 +11,7 @@ import { openBitLibrary } from './bit-library.ts'
 import { fullCollection } from './c-api.ts'
 import { costs } from './costs.ts'
 import { pushErrorHandler } from './error-handler.ts'
-import type { Invocation, Work } from './invocation.ts'
+import type { Invocation, ScriptWork } from './invocation.ts'
 import { JsonLibrary } from './json-library.ts'
 import { compiledScriptsBytesMax, scriptWorkMax, tooMuchWork } from './limits.ts'
 import { type Image, Machine } from './machine.ts'
@@ -66,7 +66,7 @@ export class Sandbox {
     this.#blank = this.#save()
   }
 
-  compile(script: Script, work: Work): Image {
+  compile(script: Script, work: ScriptWork): Image {
     return this.#compiled.get(script.sha) ?? this.#metered(this.#blank, work, () => this.#compile(script))
   }
 
@@ -135,7 +135,7 @@ export class Sandbox {
   }
 
   /** Restores a memory snapshot, runs `action` within the remaining CPU budget, and adds its cost to `work`. */
-  #metered<Result>(image: Image, work: Work, action: () => Result): Result {
+  #metered<Result>(image: Image, work: ScriptWork, action: () => Result): Result {
     const { machine } = this
     const fuel = Math.floor(scriptWorkMax - work.used)
     if (fuel <= 0) throw tooMuchWork()

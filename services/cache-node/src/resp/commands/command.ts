@@ -15,7 +15,7 @@ import { Key } from '../execution/key.ts'
 import type { KeyStep } from '../execution/key-steps.ts'
 import type { Work } from '../execution/steps.ts'
 import type { WatchedEntry } from '../execution/watching.ts'
-import type { Subscriptions } from '../subscriptions.ts'
+import type { RespSubscriptions } from '../subscriptions.ts'
 import { groupKeyOf } from './group-keys.ts'
 import type { QueuedCalls } from './queued-calls.ts'
 
@@ -93,7 +93,7 @@ export interface ClientState {
   /** The commands that have been queued since `MULTI`, or undefined outside of it. */
   transaction: Transaction | undefined
   watch: WatchedEntry | undefined
-  readonly subscriptions: Subscriptions
+  readonly subscriptions: RespSubscriptions
   /** Whether the connection has subscriptions in RESP2, which leaves it only a few commands. */
   readonly isInSubscriberMode: boolean
   /** Frees a buffer from `allocateManual` once the current request or transaction has been answered. */

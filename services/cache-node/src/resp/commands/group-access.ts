@@ -18,7 +18,7 @@ import type { Reply } from '../../operations/wire/reply.ts'
 import { Request } from '../../operations/wire/request.ts'
 import type { NodeCommand } from '../../replication/node-command.ts'
 import { messageBytesMax } from '../../replication/wire/layout.ts'
-import { outcomeOf, type Role } from '../execution/awaited.ts'
+import { type BarrierRole, outcomeOf } from '../execution/awaited.ts'
 import type { Key } from '../execution/key.ts'
 import type { Barrier } from '../execution/steps.ts'
 
@@ -34,7 +34,7 @@ export function memberCommandOf(words: readonly Word[]): KeyArguments {
 
 interface Options {
   readonly type?: 'get' | 'set'
-  readonly role?: Role
+  readonly role?: BarrierRole
   readonly replyBytesMax?: number
 }
 
@@ -67,7 +67,7 @@ export async function outcomeOnKey(
   step: Barrier,
   key: Key,
   command: NodeCommand,
-  role: Role = 'begins',
+  role: BarrierRole = 'begins',
 ): Promise<Outcome> {
   const { member } = key
   if (member === undefined) return outcomeOf(step, command, role)

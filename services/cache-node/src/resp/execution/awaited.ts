@@ -15,10 +15,10 @@ const persistent: Caller = { destroyed: false, checkHangUp: () => {} }
  *      'continues'   it runs even if the connection closes, because it continues what an earlier command has begun
  *      'corrects'    like 'continues', and it is never refused as late, because it repairs the barrier's own write
  */
-export type Role = 'begins' | 'continues' | 'corrects'
+export type BarrierRole = 'begins' | 'continues' | 'corrects'
 
 /** Executes a command of a barrier, with retries. */
-export function outcomeOf(barrier: Barrier, command: NodeCommand, role: Role = 'begins'): Promise<Outcome> {
+export function outcomeOf(barrier: Barrier, command: NodeCommand, role: BarrierRole = 'begins'): Promise<Outcome> {
   return new Promise((resolve, reject) => new AwaitedCommand({ barrier, command, role }, resolve, reject).start())
 }
 
@@ -26,10 +26,10 @@ export function outcomeOf(barrier: Barrier, command: NodeCommand, role: Role = '
 class AwaitedCommand extends GuardedStep {
   protected readonly completed: (outcome: Outcome) => void
   override readonly reject: (error: unknown) => void
-  readonly #role: Role
+  readonly #role: BarrierRole
 
   constructor(
-    { barrier, command, role }: { barrier: Barrier; command: NodeCommand; role: Role },
+    { barrier, command, role }: { barrier: Barrier; command: NodeCommand; role: BarrierRole },
     resolve: (outcome: Outcome) => void,
     reject: (error: unknown) => void,
   ) {

@@ -8,18 +8,18 @@ import { withRetries } from './attempts.ts'
 import { errorReplyOf, Step } from './steps.ts'
 
 /** Changes the subscriptions, or throws. It calls `confirmed` with a function that runs when the reply is next. */
-export type Change = (confirmed: (replyOf: () => Reply) => void) => void
+export type SubscriptionAction = (confirmed: (replyOf: () => Reply) => void) => void
 
 export class SubscriptionChange extends Step {
   /** The step outlives its reply as the connection's last change, so it drops both functions after their use. */
-  #change: Change | undefined
+  #change: SubscriptionAction | undefined
   #replyOf: (() => Reply) | undefined
   #isApplied = false
   /** The next command, if it arrived before this one took effect. */
   #next: SubscriptionChange | undefined
 
   /** `earlier` is the connection's previous step of this kind, if that is not answered yet. */
-  constructor(change: Change, earlier: SubscriptionChange | undefined) {
+  constructor(change: SubscriptionAction, earlier: SubscriptionChange | undefined) {
     super(-1, false)
     this.#change = change
     this.state = earlier === undefined ? 'deferred' : 'running'
