@@ -26,6 +26,7 @@ import {
 } from './plan.ts'
 import { type Cost, runGroup } from './run-group.ts'
 import { schedule } from './schedule.ts'
+import { filesWithSeed } from './seeded.ts'
 import { buildAndTest, repeatOnChange } from './watch.ts'
 
 interface Run {
@@ -46,6 +47,7 @@ Without a folder or file, the quick tests and the core run, and the slowest prop
 With one, all of its tests run with all cases. So do the quick tests if ALL_CASES is set.
 
   --all          also run the slow tests and those of npm run lint, as npm run test:all does
+  --seeded       run only the chosen tests that use the seed, which the variable SEED sets
   --watch        build and run again whenever a source file or a test changes
   --inspect-brk  wait for a debugger on port 9229, and turn off the runner's timeouts
   --shard I/N    run only one of N parts of about equal cost, such as 1/3
@@ -180,6 +182,7 @@ function plan(): Run {
   const { values, positionals: areas } = parseArgs({
     options: {
       all: flag,
+      seeded: flag,
       list: flag,
       record: flag,
       help: flag,
@@ -210,7 +213,9 @@ function plan(): Run {
     ...(values.step?.split(',') ?? []).flatMap((step) => filesOfStep(files, step, schedule)),
   ]
   const isQuick = areas.length === 0 && values.step === undefined && !values.all
-  const chosen = isQuick || (values.all && named.length === 0) ? defaultFiles(files, schedule, values.all) : named
+  const asked = isQuick || (values.all && named.length === 0) ? defaultFiles(files, schedule, values.all) : named
+  const chosen = values.seeded ? filesWithSeed(asked, root) : asked
+  if (values.seeded && chosen.length === 0) throw new PlanError('none of the chosen tests uses the seed')
   const part = values.shard === undefined ? chosen : filesOfShard(chosen, values.shard, schedule)
   const groups = groupsOf(part, schedule).filter(({ lane }) => lane === (values.lane ?? lane))
   if (groups.length === 0) throw new PlanError(`none of the chosen tests runs in the lane ${values.lane}`)
