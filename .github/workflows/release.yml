@@ -1,5 +1,5 @@
-# Runs the gate and the release run, and publishes a version's tag if both pass. docs/internals/releasing.md lists the
-# variables and secrets that the repository needs.
+# Runs the gate and the release steps, and publishes a version's tag if they pass. Without a tag, it also runs the weekly
+# steps. docs/internals/releasing.md lists the variables and secrets that the repository needs.
 name: release
 
 on:
@@ -31,7 +31,9 @@ jobs:
       - if: github.ref_type == 'tag'
         run: npm run release:version -- --check "$GITHUB_REF_NAME"
       - id: list
-        run: .ci/run steps | jq --raw-input --null-input --raw-output '"steps=\([inputs])"' >>"$GITHUB_OUTPUT"
+        run: .ci/run steps "$LIST" | jq --raw-input --null-input --raw-output '"steps=\([inputs])"' >>"$GITHUB_OUTPUT"
+        env:
+          LIST: ${{ github.event_name == 'push' && 'release' || '' }}
 
   gate:
     needs: plan

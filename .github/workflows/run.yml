@@ -5,7 +5,7 @@ on:
   workflow_call:
     inputs:
       step:
-        description: A step of the release run. Without one, the gate runs.
+        description: A release step or a weekly step. Without one, the gate runs.
         type: string
         default: ''
       shard:

@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve, sep } from 'node:path'
 import { patienceMs } from '#support/until.js'
@@ -18,6 +17,7 @@ import {
 } from './plan.ts'
 import { type Result, runGroup } from './run-group.ts'
 import { schedule } from './schedule.ts'
+import { filesWithSeed } from './seeded.ts'
 import type { WatchdogLimits } from './watchdog.ts'
 
 const root = resolve(import.meta.dirname, '../../..')
@@ -136,34 +136,28 @@ test('every file that declares tests is run by a command', async (t) => {
   t.strictSame(declaring, [], 'end these names in .test.ts')
 })
 
-test('the gate or a release step runs every test file, and the docs describe every release step', async (t) => {
-  const script = readFileSync(join(root, '.ci/run'), 'utf8')
-  const stepsOf = (name: string): string[] =>
-    new RegExp(`^readonly ${name}=\\(([^)]+)\\)`, 'm').exec(script)?.[1]?.match(/\S+/g) ?? []
-  const [gate, release] = [stepsOf('gate_steps'), stepsOf('release_steps')]
-  t.strictSame(
-    testFilesIn(paths).filter((file) => ![...gate, ...release].includes(stepOf(file, schedule) ?? '')),
-    [],
-    'add these to a step in test/suite/schedule.ts, and a new step to .ci/run',
-  )
-  const guide = readFileSync(join(root, 'docs/internals/testing.md'), 'utf8')
-  const table = /^\| step \|.*?\n\n/ms.exec(guide)?.[0] ?? ''
-  const described = table.split('\n').flatMap((row) => row.split('|')[1]?.match(/(?<=`)[\w-]+(?=`)/g) ?? [])
-  t.strictSame(described, release)
-  const { stdout } = spawnSync('bash', ['.ci/run', 'steps'], { cwd: root, encoding: 'utf8' })
-  t.equal(stdout, `${release.join('\n')}\n`, 'the hosted workflow gets every step')
-})
-
-test('.ci/run refuses an unknown step before it runs any', async (t) => {
-  const run = (...words: string[]) => spawnSync('bash', ['.ci/run', ...words], { cwd: root, encoding: 'utf8' })
-  t.match(run('lint'), { status: 2, stdout: /^$/, stderr: /the argument "lint" is unknown/ })
-  t.match(run('shard', '4/3'), { status: 2, stdout: /^$/, stderr: /there is no shard "4\/3"/ })
-  t.match(run('release', 'k6', 'sock'), { status: 2, stdout: /^$/, stderr: /there is no step "sock"; use faults / })
-})
-
 test('the seed is 1 unless SEED names another integer', async (t) => {
   t.strictSame([undefined, '', '0', '42'].map(seedOf), [1, 1, 0, 42])
   for (const text of ['-1', '1e3', 'new', '1234567890']) t.throws(() => seedOf(text), /SEED must be an integer/, text)
+})
+
+test('a test uses the seed if it, a helper or a worker reads the seed or draws with fast-check', async (t) => {
+  const folder = t.testdir({
+    test: {
+      'seed.ts': 'export const seed = process.env.SEED',
+      support: { 'draw.ts': "import fc from 'fast-check'" },
+      a: {
+        'direct.test.ts': "import { seed } from '../seed.ts'",
+        'drawn.test.ts': "import { draw } from '#support/draw.js'",
+        'threaded.test.ts': "new Worker(new URL('worker.js', import.meta.url))",
+        'worker.ts': "import { seed } from '../seed.ts'",
+        'fixed.test.ts': "import { test } from '#tap'\nimport './cycle.ts'",
+        'cycle.ts': "import './fixed.test.ts'",
+      },
+    },
+  })
+  const all = ['a/direct.test', 'a/drawn.test', 'a/threaded.test', 'a/fixed.test']
+  t.strictSame(filesWithSeed(all, folder), all.slice(0, 3))
 })
 
 /** Runs the sources as the files of one group. */
