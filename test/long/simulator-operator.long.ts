@@ -7,7 +7,8 @@ import { operate, operations } from '../sim/replication/operator/operations.ts'
 import { inliningFlags } from '../sim/replication/worker-pool.ts'
 
 const runs = Number(process.env.SIM_COUNT ?? 15)
-t.setTimeout(1_200_000 + runs * 30_000)
+// Each run is a test, so the runner's watchdog limits the time of each one.
+t.setTimeout(0)
 for (const flag of inliningFlags) setFlagsFromString(flag)
 
 for (const [name, operation] of Object.entries(operations))
@@ -16,8 +17,9 @@ for (const [name, operation] of Object.entries(operations))
     t.strictSame(breaches, [], `SEED=${seed}`, { steps })
   })
 
-for (const each of seedsFrom(seed, runs))
-  test(`the entries survive the drawn operations of SEED=${each}`, async (t) => {
+// Neighbouring values of SEED get different runs.
+for (const each of seedsFrom(seed * runs, runs))
+  test(`the entries survive the drawn operations of SEED=${each} SIM_COUNT=1`, async (t) => {
     const { breaches, steps } = operate(each)
     t.strictSame(breaches, [], 'no rule is broken', { steps })
   })

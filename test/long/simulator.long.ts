@@ -1,19 +1,23 @@
 /** Runs generated plans, which SEED chooses. A plan that fails belongs in kept-plans.jsonl or in known-limits.ts. */
 import t, { test } from '#tap'
 import { seed } from '../seed.ts'
+import { excuseOf, limitsLike } from '../sim/replication/known-limits.ts'
 import { crowdedFrom, mixedSeeds, namedSeeds, tinyFrom, unequalFrom } from '../sim/replication/plan.ts'
+import { waitsForChildren } from '../sim/replication/plan-watchdog.ts'
 import { runWorkers } from '../sim/replication/worker-pool.ts'
 
-const timeout = 1_200_000
-t.setTimeout(timeout)
+// Each plan has a time limit of its own (plan-watchdog.ts).
+t.setTimeout(0)
 
 const ordinaryPlans = 200
 const tinyPlans = 50
 const unequalPlans = 30
+/** A bug can fail every plan, so shrinking is cut short. The command in a failure's title shrinks that plan fully. */
+const shrinkRunsMax = 20
 /** Neighbouring values of SEED get different plans, and all of them have the workloads on collections. */
 const first = namedSeeds + 1 + ((seed * ordinaryPlans) % (crowdedFrom - namedSeeds - ordinaryPlans))
 
-test(`generated plans violate no invariant (SEED=${seed})`, { timeout }, async (t) => {
+test(`generated plans violate no invariant (SEED=${seed})`, waitsForChildren, async (t) => {
   const seeds = [
     ...mixedSeeds(first, ordinaryPlans),
     ...mixedSeeds(tinyFrom + first, tinyPlans),
@@ -22,10 +26,23 @@ test(`generated plans violate no invariant (SEED=${seed})`, { timeout }, async (
   let runs = 0
   await runWorkers({
     seeds,
-    onLine: ({ seed, failure }) => {
+    shrinkRunsMax,
+    onLine: ({ seed, breaches, failure }) => {
       runs++
-      t.ok(failure === undefined, `npm run sim:long -- 1 ${seed}`, { failure })
+      const command = `npm run sim:long -- 1 ${seed}`
+      const excuse = excuseOf(seed, breaches)
+      if (excuse !== undefined) t.pass(`${command} shows only a known limit: ${excuse}`)
+      else
+        t.ok(breaches.length === 0, command, {
+          breach: breaches[0],
+          failure,
+          advice: limitsLike(breaches).map(adviceOn),
+        })
     },
   })
   t.equal(runs, seeds.length, 'all plans have run')
 })
+
+function adviceOn(limit: string): string {
+  return `If the log shows this cause, add the seed to its \`generatedSeeds\` in known-limits.ts: ${limit}`
+}

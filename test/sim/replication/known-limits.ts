@@ -10,11 +10,26 @@ export interface KnownLimit {
   /** The violation that the plan must show. It may show no other. */
   readonly breach: RegExp
   readonly plan: Plan
+  /** The seeds of the generated plans whose logs have shown that they fail because of this limit. */
+  readonly generatedSeeds?: readonly number[]
 }
 
 /** Returns true if a run has the violation of a known limit, and no other. */
 export function showsOnly(breach: RegExp, breaches: readonly string[]): boolean {
   return breaches.length > 0 && breaches.every((each) => breach.test(each))
+}
+
+/**
+ * Returns the name of the limit that excuses the violations of a generated plan. The limit must list the plan's seed,
+ * because the violation alone does not tell a limit from a new bug: any write that runs twice has the same message.
+ */
+export function excuseOf(seed: number, breaches: readonly string[], limits = knownLimits): string | undefined {
+  return limitsLike(breaches, limits).find((name) => limits[name]?.generatedSeeds?.includes(seed))
+}
+
+/** Returns the names of the limits that have the same violation as a run. */
+export function limitsLike(breaches: readonly string[], limits = knownLimits): string[] {
+  return Object.entries(limits).flatMap(([name, { breach }]) => (showsOnly(breach, breaches) ? name : []))
 }
 
 export const knownLimits: Readonly<Record<string, KnownLimit>> = {

@@ -3,33 +3,31 @@
  * keeps each change after which the plan still fails.
  */
 import type { Plan } from './plan.ts'
-import { type Result, run } from './run.ts'
+import type { Result } from './run.ts'
 
 const runsMax = 60
 
-export function shrink(failing: Plan): Result {
-  let smallest = run(failing)
+/** Returns the smallest failing plan that it has found with at most `runsMax` calls of `fails`. */
+export function shrink(failing: Plan, fails: (plan: Plan) => boolean): Plan {
+  let smallest = failing
   let runs = 0
   const attempt = (plan: Plan): boolean => {
-    if (runs++ >= runsMax) return false
-    const result = run(plan)
-    if (result.breaches.length === 0) return false
-    smallest = result
+    if (runs++ >= runsMax || !fails(plan)) return false
+    smallest = plan
     return true
   }
-  for (let index = 0; index < smallest.plan.faults.length; ) {
-    const { plan } = smallest
-    if (!attempt({ ...plan, faults: plan.faults.filter((_, other) => other !== index) })) index++
+  for (let index = 0; index < smallest.faults.length; ) {
+    if (!attempt({ ...smallest, faults: smallest.faults.filter((_, other) => other !== index) })) index++
   }
   // The workloads need one client that does not speak the Redis protocol.
   const clients = failing.hasRedisClient ? 2 : 1
   for (const easier of [{ keys: 20 }, { duplicates: 0 }, { expiring: 0 }, { ordered: true }, { clients }]) {
-    attempt({ ...smallest.plan, ...easier })
+    attempt({ ...smallest, ...easier })
   }
-  for (let nodes = 1; nodes < smallest.plan.nodes; nodes++) if (attempt({ ...smallest.plan, nodes })) break
-  const lastFault = Math.max(0, ...smallest.plan.faults.map(({ at }) => at))
-  attempt({ ...smallest.plan, chaosMs: lastFault + 1_000 })
-  return run(smallest.plan, { keepsLines: true })
+  for (let nodes = 1; nodes < smallest.nodes; nodes++) if (attempt({ ...smallest, nodes })) break
+  const lastFault = Math.max(0, ...smallest.faults.map(({ at }) => at))
+  attempt({ ...smallest, chaosMs: lastFault + 1_000 })
+  return smallest
 }
 
 /**

@@ -8,6 +8,7 @@ import { defaultReplicationSettings } from '#node/replication/settings.js'
 import t, { test } from '#tap'
 import { sampledCases } from '../../sample.ts'
 import { keptPlans } from './kept-plans.ts'
+import { excuseOf } from './known-limits.ts'
 import { kinds, planOf } from './plan.ts'
 import { run } from './run.ts'
 import { report } from './shrink.ts'
@@ -30,6 +31,14 @@ test('no two stored plans have the same name', async (t) => {
     names.filter((name, index) => names.indexOf(name) !== index),
     [],
   )
+})
+
+test('a known limit excuses only its own violation, and only in the generated plans that it lists', async (t) => {
+  const limits = { retry: { breach: /ran twice/, plan: planOf(1), generatedSeeds: [500] } }
+  t.equal(excuseOf(500, ['a write ran twice'], limits), 'retry')
+  t.equal(excuseOf(501, ['a write ran twice'], limits), undefined)
+  t.equal(excuseOf(500, ['a write was lost'], limits), undefined)
+  t.equal(excuseOf(500, ['a write ran twice', 'a write was lost'], limits), undefined)
 })
 
 test('the regression plans have only kinds of fault and settings that exist', async (t) => {

@@ -2,8 +2,10 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 import { createInterface } from 'node:readline'
+import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
-import type { Line } from './worker.ts'
+import { watchedEnd } from './plan-watchdog.ts'
+import type { Job, Line } from './worker.ts'
 
 /** V8 inlines only small functions in a simulation, because compiling larger ones costs more CPU time than it saves. */
 export const inliningFlags = [
@@ -14,8 +16,7 @@ export const inliningFlags = [
 /** The V8 flags of a process that runs plans. It has only one core, and allocates many short-lived objects. */
 export const v8Flags = ['--single-threaded-gc', '--max-semi-space-size=64', ...inliningFlags]
 
-export interface WorkerPoolOptions {
-  readonly seeds: readonly number[]
+export interface WorkerPoolOptions extends Job {
   readonly onLine: (line: Line) => void
   /** The number of worker processes. Defaults to the number of CPU cores. */
   readonly processes?: number
@@ -23,9 +24,9 @@ export interface WorkerPoolOptions {
   readonly signal?: AbortSignal
 }
 
-/** Runs the seeds in worker processes, until all have run or the signal aborts. Rejects if a worker crashes. */
+/** Runs the seeds in workers, until all have run or the signal aborts. Rejects if a worker crashes or hangs. */
 export async function runWorkers(options: WorkerPoolOptions): Promise<void> {
-  const { seeds, onLine, processes = availableParallelism(), signal } = options
+  const { seeds, shrinkRunsMax, onLine, processes = availableParallelism(), signal } = options
   const children: ChildProcess[] = []
   const stop = () => {
     for (const child of children) child.kill('SIGKILL')
@@ -35,7 +36,7 @@ export async function runWorkers(options: WorkerPoolOptions): Promise<void> {
     seeds.filter((_, index) => index % processes === share),
   )
   try {
-    await Promise.all(shares.map((share) => work(share, children, onLine)))
+    await Promise.all(shares.map((share) => work({ seeds: share, shrinkRunsMax }, children, onLine)))
   } catch (error) {
     if (!signal?.aborted) throw error
   } finally {
@@ -44,22 +45,18 @@ export async function runWorkers(options: WorkerPoolOptions): Promise<void> {
   }
 }
 
-async function work(seeds: readonly number[], children: ChildProcess[], onLine: (line: Line) => void): Promise<void> {
-  if (seeds.length === 0) return
+async function work(job: Job, children: ChildProcess[], onLine: (line: Line) => void): Promise<void> {
+  if (job.seeds.length === 0) return
   const worker = fileURLToPath(new URL('worker.js', import.meta.url))
-  const child = spawn(process.execPath, [...v8Flags, worker, JSON.stringify(seeds)], {
-    stdio: ['ignore', 'pipe', 'pipe'],
+  const child = spawn(process.execPath, [...v8Flags, worker, JSON.stringify(job)], {
+    stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
   })
   children.push(child)
   let stderr = ''
-  child.stderr.setEncoding('utf8').on('data', (text: string) => {
+  child.stderr?.setEncoding('utf8').on('data', (text: string) => {
     stderr = (stderr + text).slice(-4_000)
   })
-  createInterface({ input: child.stdout }).on('line', (line) => onLine(JSON.parse(line) as Line))
-  await new Promise<void>((resolve, reject) => {
-    child.once('error', reject)
-    child.once('close', (code) =>
-      code === 0 ? resolve() : reject(new Error(`a worker exited with code ${code}: ${stderr}`)),
-    )
-  })
+  createInterface({ input: child.stdout as Readable }).on('line', (line) => onLine(JSON.parse(line) as Line))
+  const ending = await watchedEnd(child)
+  if (ending !== 0) throw new Error(`a worker ended with ${ending}: ${stderr}`)
 }
