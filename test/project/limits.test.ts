@@ -94,8 +94,8 @@ function amountOf(text: string): number {
 /** Returns the limit and the value of each row of the complete list. Throws for a malformed row. */
 function rowsIn(page: string): { id: string; value: number }[] {
   return tableLinesIn(page).map((line) => {
-    const row = /^\| \[`(\w+)`\]\(\.\.\/(\S+)\) \| [^|]+ \| ([^|]+) \| [^|]+ \|$/.exec(line)
-    if (row === null) throw new Error(`This row needs a linked name, a description, a value and a behaviour: ${line}`)
+    const row = /^\| \[`(\w+)`\]\(\.\.\/(\S+)\) \| ([^|]+) \| [^|]+ \|$/.exec(line)
+    if (row === null) throw new Error(`This row needs a linked name, a value and a behaviour: ${line}`)
     const [, name = '', path = '', value = ''] = row
     return { id: idOf(path, name), value: amountOf(value) }
   })
@@ -153,6 +153,6 @@ test('constants are found in every form that the source uses, and malformed rows
     // const commentedMax = 1`
   t.strictSame(Object.fromEntries(constantsIn(source)), { kib: 1_024, aMax: 4_096, bMax: 1_000, cMax: 15 })
   const table = (row: string): string => `| Name |\n|---|\n${row}`
-  t.strictSame(rowsIn(table('| [`aMax`](../x/src/y.ts) | A | 4 KiB | B |')), [{ id: 'y#aMax', value: 4_096 }])
-  t.throws(() => rowsIn(table('| `aMax` | A | 4 KiB | B |')), /needs a linked name/)
+  t.strictSame(rowsIn(table('| [`aMax`](../x/src/y.ts) | 4 KiB | B |')), [{ id: 'y#aMax', value: 4_096 }])
+  t.throws(() => rowsIn(table('| `aMax` | 4 KiB | B |')), /needs a linked name/)
 })
