@@ -3,7 +3,7 @@
  * within 10 s, and no key may be lost. See load.ts for the settings.
  *
  *       npm run k6 -- failover                                     starts a fleet, then kills and restarts a node
- *       k6 run -e NODES=http://127.0.0.1:7001 k6/failover.ts       kill a node yourself: npx @ringhold/cli kill node-2
+ *       k6 run -e NODES=http://127.0.0.1:7001 k6/failover.ts       kill a node yourself: ringhold kill node-2
  */
 import { sleep } from 'k6'
 import { Counter, Trend } from 'k6/metrics'

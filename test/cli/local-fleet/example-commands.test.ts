@@ -24,6 +24,13 @@ test('the advice about a missing access token has the syntax of the shell, and q
 })
 
 test('after an install from a git URL, the examples use the name that npx finds, and forbid a download', async (t) => {
-  t.equal(ownCommand('file:///app/node_modules/ringhold/cli/dist/main.js'), 'npx --no-install ringhold')
-  t.equal(ownCommand('file:///app/node_modules/@ringhold/cli/dist/main.js'), 'npx @ringhold/cli')
+  t.equal(ownCommand({ url: 'file:///app/node_modules/ringhold/cli/dist/main.js' }), 'npx --no-install ringhold')
+  t.equal(ownCommand({ url: 'file:///app/node_modules/@ringhold/cli/dist/main.js' }), 'npx @ringhold/cli')
+})
+
+test('the examples use `ringhold` only if another terminal will find it', async (t) => {
+  const path = '/app/node_modules/.bin:/usr/local/bin/:/usr/bin'
+  t.equal(ownCommand({ program: '/usr/local/bin/ringhold', path }), 'ringhold')
+  for (const program of ['/app/node_modules/.bin/ringhold', '/opt/bin/ringhold', '/clone/cli/dist/main.js'])
+    t.equal(ownCommand({ program, path }), 'npx @ringhold/cli', program)
 })

@@ -10,7 +10,7 @@ test('the root page redirects a browser to the console, or lists the main routes
     t.teardown(() => endNode(node))
     const answer = await fetch(`${node.clientUrl}/`, { headers: html, redirect: 'manual' })
     if (consoleUrl) t.strictSame([answer.status, answer.headers.get('location')], [302, `${consoleUrl}/`])
-    else t.match(await answer.text(), /This is n1, .*\/v1\/topology.*npx @ringhold\/cli console/s)
+    else t.match(await answer.text(), /This is n1, .*\/v1\/topology.*run: ringhold console/s)
     t.match(await (await fetch(`${node.clientUrl}/`)).json(), { status: 404, code: 'RINGHOLD_ROUTE_NOT_FOUND' })
   }
 })

@@ -84,6 +84,6 @@ function textOf(self: string): string {
   /livez, /readyz                  liveness and readiness probes
   /docs                            the API reference
 
-To see the whole fleet, run: npx @ringhold/cli console
+To see the whole fleet, run: ringhold console
 `
 }
