@@ -1,4 +1,4 @@
-/** Checks the table of docs/sdk.md#failing-open: what every method and adapter does while the fleet is away. */
+/** Checks the table of docs/failures.md#failing-open: what every method and adapter does while the fleet is away. */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'

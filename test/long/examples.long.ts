@@ -1,13 +1,14 @@
 /**
  * Follows the README's quick start, from `npm start` to Ctrl-C. In between, it runs the marked code blocks of all docs
- * against that fleet, and checks that they print the text after each `→`, in order.
+ * against that fleet, and checks that they print the text after each `→`, in order. A comment `<!-- prints: A … B -->`
+ * after a block lists output that the page does not show. In both, `…` stands for any text.
  *
  * A block under `<!-- runs as printed -->` is a complete `sh`, `js` or `python` program. A `js` block under
  * `<!-- runs with a client -->` is a fragment that gets a connected client named `cache`, with an empty cache.
  * The tutorial's blocks form one project, which has its own test.
  */
 import { execFile, spawn } from 'node:child_process'
-import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, readFile, realpath, rm, writeFile } from 'node:fs/promises'
 import { basename, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { isFree } from '#support/free-ports.js'
@@ -19,7 +20,7 @@ import { npmStart } from './npm-start.ts'
 
 const run = promisify(execFile)
 const root = resolve(import.meta.dirname, '../../..')
-const blocks = /<!-- runs (as printed|with a client) -->\n```(\w+)\n(.*?)```/gs
+const blocks = /<!-- runs (as printed|with a client) -->\n```(\w+)\n(.*?)```(?:\n<!-- prints: (.*?) -->)?/gs
 
 /**
  * Makes a shell example stop at its first failure. Exit code 4 is allowed: the CLI uses it to report a degraded fleet,
@@ -31,13 +32,15 @@ interface Example {
   readonly page: string
   readonly language: string
   readonly text: string
+  /** Output that the page does not show. */
+  readonly prints?: string | undefined
 }
 
 async function examplesOf(page: string): Promise<Example[]> {
   const text = await readFile(join(root, page), 'utf8')
-  return [...text.matchAll(blocks)].map(([, mark, language = '', code = ''], index) => {
+  return [...text.matchAll(blocks)].map(([, mark, language = '', code = '', prints], index) => {
     const preamble = mark === 'with a client' ? connectTo(`${basename(page, '.md').toLowerCase()}-${index}`) : ''
-    return { page, language, text: preamble + code }
+    return { page, language, text: preamble + code, prints }
   })
 }
 
@@ -62,15 +65,26 @@ const folder = join(root, 'test/dist/examples')
 await mkdir(folder, { recursive: true })
 t.teardown(() => rm(folder, { recursive: true, force: true }))
 
-async function check(t: Test, { page, language, text }: Example): Promise<void> {
+// The guide's step puts `ringhold` on the PATH, here with a temporary folder as npm's global one.
+const guide = await readFile(join(root, 'docs/getting-started.md'), 'utf8')
+const prefix = join(folder, 'global')
+const env = { ...fleet.env, npm_config_prefix: prefix, PATH: `${prefix}/bin:${process.env.PATH}` }
+await run('bash', ['-c', /^npm install --global .*/m.exec(guide)?.[0] ?? 'false'], { cwd: root, env })
+
+async function check(t: Test, { page, language, text, prints }: Example): Promise<void> {
   const code = fleet.moved(text)
   const program = join(folder, 'example.mjs')
   await writeFile(program, code)
-  const options = { cwd: root, env: fleet.env, timeout: patienceMs }
+  const options = { cwd: root, env, timeout: patienceMs }
   const { stdout, stderr } = await run('env', commandFor(language, code, program), options)
   t.notMatch(stderr, /RingholdWarning/, `${page}: no warning`)
+  checkOutput(t, page, stdout, text.match(/(?<=→ ).+/g) ?? [])
+  if (prints !== undefined) checkOutput(t, page, stdout, [prints])
+}
+
+function checkOutput(t: Test, page: string, stdout: string, lines: readonly string[]): void {
   let at = 0
-  for (const [, expected = ''] of text.matchAll(/→ (.+)/g)) {
+  for (const expected of lines.flatMap((line) => line.split(/ ?… ?/))) {
     const found = stdout.indexOf(expected, at)
     t.ok(found >= 0, `${page}: ${expected}`, found < 0 ? { stdout } : {})
     if (found >= 0) at = found + expected.length
@@ -92,6 +106,12 @@ test("`npm start` starts five nodes on the README's ports, and prints the addres
   )
   const page = await fetch(/^Console: (\S+)/m.exec(fleet.output())?.[1] ?? '')
   t.match(await page.text(), /<title>.*Ringhold/)
+})
+
+test("the guide's step puts this clone's CLI on the PATH", async (t) => {
+  const { stdout } = await run('bash', ['-c', 'command -v ringhold'], { env })
+  t.equal(stdout, `${prefix}/bin/ringhold\n`)
+  t.equal(await realpath(stdout.trim()), await realpath(join(root, 'cli/bin/ringhold.js')))
 })
 
 test("the README's commands for curl and redis-cli and its SDK example run as printed", async (t) => {

@@ -18,6 +18,8 @@ const pages = [
   ...manual.map((name) => `docs/${name}`),
 ]
 
+const userPages = pages.filter((name) => !/^(docs\/internals\/|bench\/|chaos\/|CHANGELOG|CONTRIBUTING)/.test(name))
+
 /** The links in the messages, alerts, deployment files and packages of released versions. Users still have those. */
 const releasedLinks = [
   ...['access.md', 'access.md#tokens', 'adapters.md', 'backup.md', 'changing-settings.md', 'cli.md'],
@@ -37,12 +39,15 @@ function textOf(page: string): string {
   return readFileSync(join(root, page), 'utf8').replace(/^```.*?^```/gms, '')
 }
 
+function anchorOf(heading: string): string {
+  return heading.toLowerCase().replace(/[^\p{L}\p{N} _-]/gu, '').replaceAll(' ', '-')
+}
+
 /** Returns a page's explicit anchors, and those that GitHub generates from its headings. */
 function anchorsOf(page: string): string[] {
   const text = textOf(page)
-  const headings = [...text.matchAll(/^#+ (.+)$/gm)].map(([, heading = '']) => heading.toLowerCase())
   return [
-    ...headings.map((heading) => heading.replace(/[^\p{L}\p{N} _-]/gu, '').replaceAll(' ', '-')),
+    ...[...text.matchAll(/^#+ (.+)$/gm)].map(([, heading = '']) => anchorOf(heading)),
     ...[...text.matchAll(/<a id="([^"]+)">/g)].map(([, id = '']) => id),
   ]
 }
@@ -109,19 +114,37 @@ test('every link of a released version still has a target', async (t) => {
 
 test('a shell block runs `ringhold` only after its page has shown how to get the command', async (t) => {
   // A page links to the CLI reference, or puts the command on the PATH itself.
-  const setup = /\]\((docs\/)?cli\.md\)|PATH=.*node_modules\/\.bin|\/usr\/local\/bin\/ringhold/
+  const setup = /\]\((docs\/)?cli\.md\)|npm install --global|PATH=.*node_modules\/\.bin|\/usr\/local\/bin\/ringhold/
   for (const page of ['README.md', ...manual.map((name) => `docs/${name}`)]) {
     const [before] = /.*?^```sh$(?:(?!^```).)*?^ringhold /msy.exec(readFileSync(join(root, page), 'utf8')) ?? []
     if (before !== undefined) t.match(before, setup, `${page}: link to cli.md`)
   }
 })
 
-test('a page prints `npx ringhold` only after it has installed the CLI', async (t) => {
-  // In any other folder, npx would download a package of that name, which is not ours.
-  for (const page of pages.filter((name) => !/^(docs\/internals\/|CHANGELOG)/.test(name))) {
-    const [before, after] = readFileSync(join(root, page), 'utf8').split(/npx\s+ringhold/)
-    if (after !== undefined) t.match(before, /npm ci|npm install .*@ringhold\/cli/, `${page}: write npx @ringhold/cli`)
+test('the manual calls the CLI as `ringhold`, and never through npx', async (t) => {
+  // In a folder without the CLI, npx would download a package of that name, which need not be ours.
+  for (const page of userPages)
+    t.notMatch(readFileSync(join(root, page), 'utf8'), /npx\s+(-\S+\s+)*@?ringhold/, `${page}: write ringhold`)
+})
+
+test('only one table of the manual names older versions', async (t) => {
+  const [, ...older] = textOf('CHANGELOG.md').match(/(?<=^## )\d+\.\d+\.\d+/gm) ?? []
+  t.ok(older.length > 0, 'there are older versions')
+  for (const page of userPages.filter((name) => name !== 'SECURITY.md')) {
+    const text = readFileSync(join(root, page), 'utf8')
+    const outside = page === 'docs/stability.md' ? text.replace(/^\| version \|.*\n(\|.*\n)+/m, '') : text
+    const named = (outside.match(/\d+(\.\d+)+/g) ?? []).filter((number) => older.includes(number))
+    t.strictSame(named, [], `${page}: move this to the changelog or to docs/stability.md`)
   }
+})
+
+test('no section only refers to another page, unless a released version links to it', async (t) => {
+  const referrals = userPages.flatMap((page) =>
+    [...readFileSync(join(root, page), 'utf8').matchAll(/^#+ (.+)\n\nSee \[.*\n(?=\n#|(?!.|\n))/gm)].map(
+      ([, heading = '']) => `${page}#${anchorOf(heading)}`,
+    ),
+  )
+  t.strictSame(referrals.filter((link) => !releasedLinks.includes(link)), [])
 })
 
 test('no program or deployment file prints `npx ringhold`', async (t) => {

@@ -46,8 +46,8 @@ test('all keys stay readable through the guide, a stop and a rolling restart', {
   t.match(await (await fetch(/^Console: (.*)/m.exec(up.output.stdout)?.[1] ?? '')).text(), /<title>/)
   const guide = readFileSync(join(root, 'docs/getting-started.md'), 'utf8')
   const [, block = ''] = /## Crash a node\n.*?```sh\n(.*?)\n```/s.exec(guide) ?? []
-  for (const line of [...block.split('\n'), 'npx ringhold stop node-3 # → left', 'npx ringhold restart']) {
-    const command = line.replace(/^npx ringhold | *#.*/g, '')
+  for (const line of [...block.split('\n'), 'ringhold stop node-3 # → left', 'ringhold restart']) {
+    const command = line.replace(/^ringhold | *#.*/g, '')
     const stdout = line.split('→ ')[1] ?? /./
     t.match(await ringhold(command), { code: command === 'members' ? 4 : 0, stdout }, command)
     t.equal(await readableKeys(), keys.length)

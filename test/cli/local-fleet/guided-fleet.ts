@@ -1,8 +1,8 @@
 /** Starts a local fleet with the commands of the guide "Try access tokens and TLS", as a user would type them. */
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { until } from '#support/until.js'
@@ -21,12 +21,19 @@ export interface GuidedFleet {
   readonly stop: () => Promise<void>
 }
 
-/** Returns a PATH whose `npx ringhold` runs the checkout's CLI from any directory, and without starting npm. */
+/** Returns a PATH whose `npx @ringhold/cli` runs the checkout's CLI from any directory, and without starting npm. */
 export function pathWithNpx(t: Test): string {
   const folder = stateFolder(t)
-  const npx = `#!/bin/sh -e\n[ "$1" = ringhold ] || [ "$1" = @ringhold/cli ]\nshift\nexec '${process.execPath}' '${root}cli/bin/ringhold.js' "$@"\n`
+  const npx = `#!/bin/sh -e\n[ "$1" = @ringhold/cli ]\nshift\nexec '${process.execPath}' '${root}cli/bin/ringhold.js' "$@"\n`
   writeFileSync(join(folder, 'npx'), npx, { mode: 0o700 })
   return `${folder}:${process.env.PATH}`
+}
+
+/** Returns a PATH with the checkout's CLI as `ringhold`, linked as the guide's global installation links it. */
+function pathWithCli(t: Test): string {
+  const folder = stateFolder(t)
+  symlinkSync(join(root, 'cli/bin/ringhold.js'), join(folder, 'ringhold'))
+  return `${folder}:${dirname(process.execPath)}:${process.env.PATH}`
 }
 
 /** Starts two nodes on the given ports. `extra` is a shell command that runs just before `ringhold up`. */
@@ -37,12 +44,12 @@ export async function guidedFleet(
 ): Promise<GuidedFleet> {
   const cwd = stateFolder(t)
   const env = { RINGHOLD_STATE_DIR: join(cwd, 'my state') }
-  const path = { PATH: pathWithNpx(t) }
+  const path = { PATH: pathWithCli(t) }
 
   const guide = readFileSync(join(root, 'docs/getting-started.md'), 'utf8')
   const [, script = ''] = /## Try access tokens and TLS\n.*?```sh\n(.*?)\n```/s.exec(guide) ?? []
   const flags = `--nodes 2 --no-console --port ${ports.port} --peer-port ${ports.peerPort} --resp-port ${ports.respPort}`
-  const commands = script.replace('npx ringhold up', `${extra}\nexec npx ringhold up ${flags}`)
+  const commands = script.replace('ringhold up', `${extra}\nexec ringhold up ${flags}`)
   const up = spawn('sh', ['-ec', commands], { cwd, env: { ...path, ...env } })
   t.teardown(() => up.kill('SIGKILL'))
   let output = ''

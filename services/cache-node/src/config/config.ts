@@ -180,14 +180,14 @@ export const variables = Type.Object({
     maximum: 600_000,
     default: 10_000,
     description:
-      'How long a stopping node hands over its entries, in milliseconds. If unset, progress restarts this time, for up to 10 minutes',
+      'If set, a fixed time limit for the whole handover of a stopping node, in milliseconds, in place of RINGHOLD_LEAVE_WAIT_MS',
   }),
   RINGHOLD_LEAVE_WAIT_MS: Type.Integer({
     minimum: 1_000,
     maximum: 600_000,
     default: 10_000,
     description:
-      'How long a stopping node serves clients and waits for progress, unless RINGHOLD_LEAVE_TIMEOUT_MS is set',
+      'How long a stopping node keeps serving clients, and how long its handover may stall, in milliseconds. A handover that makes progress gets up to 10 minutes',
   }),
   RINGHOLD_HEDGE_AFTER_MS: Type.Integer({
     minimum: 0,
