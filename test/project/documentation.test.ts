@@ -40,7 +40,10 @@ function textOf(page: string): string {
 }
 
 function anchorOf(heading: string): string {
-  return heading.toLowerCase().replace(/[^\p{L}\p{N} _-]/gu, '').replaceAll(' ', '-')
+  return heading
+    .toLowerCase()
+    .replace(/[^\p{L}\p{N} _-]/gu, '')
+    .replaceAll(' ', '-')
 }
 
 /** Returns a page's explicit anchors, and those that GitHub generates from its headings. */
@@ -144,7 +147,10 @@ test('no section only refers to another page, unless a released version links to
       ([, heading = '']) => `${page}#${anchorOf(heading)}`,
     ),
   )
-  t.strictSame(referrals.filter((link) => !releasedLinks.includes(link)), [])
+  t.strictSame(
+    referrals.filter((link) => !releasedLinks.includes(link)),
+    [],
+  )
 })
 
 test('no program or deployment file prints `npx ringhold`', async (t) => {
