@@ -16,6 +16,7 @@ import { plainNode } from '#support/plain-node.js'
 import { requirePrograms } from '#support/programs.js'
 import { patienceMs, until } from '#support/until.js'
 import t, { type Test, test } from '#tap'
+import { stateFolder } from '../cli/ringhold.ts'
 import { npmStart } from './npm-start.ts'
 
 const run = promisify(execFile)
@@ -67,7 +68,7 @@ t.teardown(() => rm(folder, { recursive: true, force: true }))
 
 // The guide's step puts `ringhold` on the PATH, here with a temporary folder as npm's global one.
 const guide = await readFile(join(root, 'docs/getting-started.md'), 'utf8')
-const prefix = join(folder, 'global')
+const prefix = stateFolder(t)
 const env = { ...fleet.env, npm_config_prefix: prefix, PATH: `${prefix}/bin:${process.env.PATH}` }
 await run('bash', ['-c', /^npm install --global .*/m.exec(guide)?.[0] ?? 'false'], { cwd: root, env })
 
