@@ -45,13 +45,16 @@ test('all keys stay readable through the guide, a stop and a rolling restart', {
   const { up, recordPath, logOf, readableKeys } = await startFleet(t, 5)
   t.match(await (await fetch(/^Console: (.*)/m.exec(up.output.stdout)?.[1] ?? '')).text(), /<title>/)
   const guide = readFileSync(join(root, 'docs/getting-started.md'), 'utf8')
-  const [, block = ''] = /## Crash a node\n.*?```sh\n(.*?)\n```/s.exec(guide) ?? []
-  for (const line of [...block.split('\n'), 'ringhold stop node-3 # → left', 'ringhold restart']) {
+  const [, block = '', prints] = /## Crash a node\n.*?```sh\n(.*?)\n```\n<!-- prints: (.*?) -->/s.exec(guide) ?? []
+  let output = ''
+  for (const line of [...block.split('\n'), 'ringhold stop node-3', 'ringhold restart']) {
     const command = line.replace(/^ringhold | *#.*/g, '')
-    const stdout = line.split('→ ')[1] ?? /./
-    t.match(await ringhold(command), { code: command === 'members' ? 4 : 0, stdout }, command)
+    const result = await ringhold(command)
+    t.match(result, { code: command === 'members' ? 4 : 0, stdout: /./ }, command)
     t.equal(await readableKeys(), keys.length)
+    output += result.stdout
   }
+  t.match(output, new RegExp(`${prints} … left`.replaceAll(' … ', '.*'), 's'))
   t.match(await ringhold('kill node-1 --signal SIGSTOP'), { code: 2, stderr: /Windows cannot pause a process/ })
   t.match(await ringhold('up'), { code: 1, stderr: /RINGHOLD_FLEET_RUNNING/ })
 
