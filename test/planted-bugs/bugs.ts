@@ -1,5 +1,5 @@
 /**
- * Deliberate bugs, each with the one simulator plan or test file that must catch it (mutation testing). bugs.test.ts
+ * Deliberate bugs, each with the one simulator plan or test that must catch it (mutation testing). bugs.test.ts
  * checks that CI runs each of those on the unchanged code, and proof.long.ts that it fails once the bug is planted.
  */
 import { brokenStream, retriesAcrossClaims, slowLeave, slowSync } from '../sim/replication/join-plans.ts'
@@ -21,50 +21,37 @@ import {
 import type { PlanName } from '../sim/replication/stored-plans.ts'
 import { brokenConnections, gatewayCrash, healthyFleet, lostMessages } from '../sim/sdk/stored-plans.ts'
 import type { Plant } from './plant-hook.ts'
+import type { CatchingTest } from './run-planted.ts'
 
 export interface PlantedBug extends Plant {
   /** The faulty behavior that the bug causes. */
   readonly name: string
-  /** A test file, or one of `passingPlans` (../sim/replication/stored-plans.ts). */
+  /** A test, or one of `passingPlans` (../sim/replication/stored-plans.ts). */
   readonly caughtBy: CatchingTest | PlanName
 }
 
-export interface CatchingTest {
-  /** The path of the file below test/, without `.ts`. */
-  readonly file: string
-  /** What the output of the file must contain, so that a failure for another reason does not count. */
-  readonly sign: RegExp
-}
-
-const suspendTest: CatchingTest = { file: 'sim/suspend.test', sign: /not ok .*SIM_SEED=/ }
-const orderTest: CatchingTest = { file: 'sdk/call/key-order.test', sign: /Property failed after/ }
-const leakTest: CatchingTest = { file: 'node/memory/abandoned.test', sign: /not ok \d+ - nothing is borrowed/ }
-const releaseTest: CatchingTest = {
-  file: 'node/memory/abandoned.test',
-  sign: /assertion failed|detached|RINGHOLD_INTERNAL|no response from|not ok .* own bytes/,
-}
-/** Returns a test by the first words of its title. A file ends at its first failure, so no other test follows it. */
-const testOf = (file: string, title: string): CatchingTest => ({
-  file,
-  sign: new RegExp(`# Subtest: ${title}(?![^]*# Subtest)`),
-})
-const auditTest = (sign: RegExp): CatchingTest => ({ file: 'node/store/audit.test', sign })
+const testOf = (file: string, title: string, sign?: RegExp): CatchingTest => ({ file, title, ...(sign && { sign }) })
+const suspendTest = (title: string) => testOf('sim/suspend.test', title)
+const orderTest = (title: string) => testOf('sdk/call/retry-order.test', title)
+const leakTest = (title: string) =>
+  testOf('node/memory/abandoned-points.test', title, /^ *not ok \d+ - nothing is borrowed/)
+const releaseTest = (point: string) =>
+  testOf('node/memory/abandoned-points.test', `has stopped ${point}`, /^ *not ok \d+ - the value is intact/)
+const auditTest = (sign: RegExp) => testOf('node/store/audit.test', 'the bookkeeping matches the entries', sign)
 const syncTest = testOf('node/replication/rebalance/sync.test', 'an increment during a sync')
 const doubtTest = (title: string) => testOf('node/replication/commands/in-doubt.test', title)
 const retryTest = (title: string) => testOf('node/replication/commands/retry-costs.test', title)
-const heldTest = (title: string) => testOf('node/replication/commands/held-replies.test', title)
+const heldTest = (title: string, sign?: RegExp) => testOf('node/replication/commands/held-replies.test', title, sign)
+const outageTest = (sign: RegExp) => testOf('sim/sdk/outages.test', 'an outage costs a client', sign)
 
-/** Returns the test of membership on real networks, in which a stored plan must break this rule. */
-function conditionsPlan(rule: string): CatchingTest {
-  return { file: 'sim/conditions/conditions.test', sign: new RegExp(`not ok \\d+ - stored plan .*${rule}`) }
+/** Returns a test of membership on real networks, in which a stored plan must break this rule. */
+function conditionsPlan(title: string, rule: string): CatchingTest {
+  return testOf('sim/conditions/conditions.test', title, new RegExp(`not ok \\d+ - stored plan .*${rule}`))
 }
 
-/** Returns the test of the stored plans with real clients, which must fail in this plan and with this violation. */
+/** Returns the test of a stored plan with real clients, which must fail with this violation. */
 function sdkPlan(name: string, violation: string): CatchingTest {
-  return {
-    file: 'sim/sdk/faults.test',
-    sign: new RegExp(`# Subtest: .*${name}\\s+not ok \\d+ - \\d+ ms: ${violation}`),
-  }
+  return testOf('sim/sdk/faults.test', name, new RegExp(`not ok \\d+ - \\d+ ms: ${violation}`))
 }
 
 export const plantedBugs: readonly PlantedBug[] = [
@@ -253,21 +240,21 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'nodes keep backing off from a seed that has left',
-    caughtBy: conditionsPlan('meets its fleet within a second'),
+    caughtBy: conditionsPlan('a rolling restart', 'meets its fleet within a second'),
     file: '#node/membership/membership.js',
     find: 'this.#seeds.memberGone()',
     replace: 'undefined',
   },
   {
     name: 'the last node exits without looking for a successor',
-    caughtBy: testOf('integration/joining.test', 'the last node hands its entries'),
+    caughtBy: testOf('sim/conditions/seeds.test', 'the last node tries only the members that left last'),
     file: '#node/membership/membership.js',
     find: 'this.#successorSearch.begin()',
     replace: 'undefined',
   },
   {
     name: 'a newcomer enters the ring without having exchanged a large message',
-    caughtBy: conditionsPlan('the newcomer stays off the ring'),
+    caughtBy: conditionsPlan('a newcomer never', 'the newcomer stays off the ring'),
     file: '#node/membership/link-check.js',
     find: 'sendLarge();',
     replace: "done('works');",
@@ -302,7 +289,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'an older clone without peers takes the name of a member',
-    caughtBy: conditionsPlan('the established process keeps running'),
+    caughtBy: conditionsPlan('two processes with one name', 'the established process keeps running'),
     file: '#node/membership/name-conflict.js',
     find: '|| byPeers ||',
     replace: '||',
@@ -548,7 +535,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a reply is held for a write that has already ended',
-    caughtBy: heldTest('a reply is not held for a write that has ended'),
+    caughtBy: heldTest('a reply is not held for a write that has ended', /A command received no reply/),
     file: '#node/replication/commands/group-commit.js',
     find: '!isTracked ||',
     replace: '',
@@ -683,35 +670,35 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'the node clock does not count the time that the machine was suspended',
-    caughtBy: suspendTest,
+    caughtBy: suspendTest('after a short suspend'),
     file: '#node/runtime/node-clock.js',
     find: 'this.#addedMs += sleptMs;',
     replace: '',
   },
   {
     name: 'a gap between the clocks is not treated as a possible pause',
-    caughtBy: suspendTest,
+    caughtBy: suspendTest('after a short suspend'),
     file: '#node/runtime/node-clock.js',
     find: 'if (suspectedPauseMs >= gapMsMin)',
     replace: 'if (false)',
   },
   {
     name: 'a leak: an abandoned upload has no owner',
-    caughtBy: leakTest,
+    caughtBy: leakTest('leaves in the middle of an upload'),
     file: '#node/http/keys/body.js',
     find: 'whenClosed(this.#options.response, release);',
     replace: '',
   },
   {
     name: 'a leak: a closed holder keeps its buffers',
-    caughtBy: leakTest,
+    caughtBy: leakTest('leaves before an HTTP reply is sent'),
     file: '#node/memory/accounts.js',
     find: ' pool.give(buffer);',
     replace: ' ;',
   },
   {
     name: 'a leak: a closed holder keeps its bytes',
-    caughtBy: leakTest,
+    caughtBy: leakTest('leaves before an HTTP reply is sent'),
     file: '#node/memory/account.js',
     find: 'this.hold(0);',
     replace: '',
@@ -753,63 +740,63 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a leak: a closed subscriber keeps its unread messages',
-    caughtBy: leakTest,
+    caughtBy: leakTest('leaves before its messages are sent'),
     file: '#node/pubsub/outboxes.js',
     find: 'this.#all.heldBytes -= referenceBytes',
     replace: "if (this.#state !== 'closed') this.#all.heldBytes -= referenceBytes",
   },
   {
     name: 'a leak: a request to a peer keeps its buffer',
-    caughtBy: leakTest,
+    caughtBy: leakTest('while a request to a peer is sent'),
     file: '#node/peers/connection.js',
     find: '() => pool.give(buffer)',
     replace: '() => {}',
   },
   {
     name: 'a use after release: an upload is released before its write begins',
-    caughtBy: releaseTest,
+    caughtBy: releaseTest('in the middle of an upload'),
     file: '#node/http/keys/write.js',
     find: 'command.isBorrowed = true;',
     replace: 'command.isBorrowed = true; sent();',
   },
   {
     name: 'a use after release: a request body is parsed after its release',
-    caughtBy: releaseTest,
+    caughtBy: releaseTest('in the middle of a JSON body'),
     file: '#node/http/keys/body.js',
     find: 'const { value, text } = jsonIn(body.bytes);',
     replace: 'body.release(); const { value, text } = jsonIn(body.bytes);',
   },
   {
     name: 'a use after release: a large frame is released before it is executed',
-    caughtBy: releaseTest,
+    caughtBy: releaseTest('in the middle of a large frame'),
     file: '#node/session/session.js',
     find: 'this.#takeFrame(keys[taken++]);',
     replace: 'this.#reader.release(); this.#takeFrame(keys[taken++]);',
   },
   {
     name: 'a use after release: a buffer of replies is returned before it is sent',
-    caughtBy: releaseTest,
+    caughtBy: releaseTest('before the reply on a stream is sent'),
     file: '#node/memory/accounts.js',
     find: 'const { bytes, buffer } = writer.handOver();',
     replace: 'const { bytes, buffer } = writer.handOver(); this.give(buffer);',
   },
   {
     name: 'a use after release: the buffer of an HTTP read is returned before the value is copied',
-    caughtBy: releaseTest,
+    caughtBy: releaseTest('before an HTTP reply is sent'),
     file: '#node/http/keys/value-sink.js',
     find: 'this.#buffers.borrow(this.length)',
     replace: '((buffer) => (this.#buffers.give(buffer), buffer))(this.#buffers.borrow(this.length))',
   },
   {
     name: 'a write does not wait for writes of another kind',
-    caughtBy: orderTest,
+    caughtBy: orderTest('a write of another kind does not overtake'),
     file: '#sdk/call/key-order.js',
     find: 'return earlier !== undefined && ',
     replace: 'return false && ',
   },
   {
     name: 'the queue sends all waiting writes together',
-    caughtBy: orderTest,
+    caughtBy: orderTest('with which it has waited'),
     file: '#sdk/call/key-order.js',
     find: '!canPipeline(first, command)',
     replace: 'false',
@@ -823,14 +810,14 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: "a batch's retry leaves out a delete that has failed open",
-    caughtBy: { file: 'sim/sdk/key-batches.test', sign: /# Subtest: after a lost request.*\s+not ok/ },
+    caughtBy: testOf('sim/sdk/key-batches.test', 'after a lost request'),
     file: '#sdk/call/key-batch.js',
     find: 'sent.has(member) || (',
     replace: 'sent.has(member) || (false && ',
   },
   {
     name: 'an overwritten set is retried',
-    caughtBy: orderTest,
+    caughtBy: orderTest('a lost set is not retried'),
     file: '#sdk/call/key-order.js',
     find: 'other.overwrite(outcome);',
     replace: ';',
@@ -844,7 +831,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: "a retry goes to the end of its key's queue",
-    caughtBy: orderTest,
+    caughtBy: orderTest('a write of another kind does not overtake'),
     file: '#sdk/call/key-queue.js',
     find: 'findLastIndex((other) => other.call.number <= call.number)',
     replace: 'findLastIndex(() => true)',
@@ -880,24 +867,21 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'an invalidation that failed open is not retried',
-    caughtBy: { file: 'sim/sdk/outages.test', sign: /not ok .*a removed value was served/ },
+    caughtBy: outageTest(/not ok .*a removed value was served/),
     file: '#sdk/listing.js',
     find: 'engine.lateDeletes.addTags(cache, tags);',
     replace: ';',
   },
   {
     name: 'a read serves an entry that a waiting invalidation covers',
-    caughtBy: {
-      file: 'sim/sdk/waiting-invalidations.test',
-      sign: /# Subtest: reads miss the covered entries.*\s+not ok/,
-    },
+    caughtBy: testOf('sim/sdk/waiting-invalidations.test', 'while an invalidation waits'),
     file: '#sdk/call/call.js',
     find: 'isCovered ? coveredMiss : reply',
     replace: 'reply',
   },
   {
     name: 'a call waits for the probe in a known outage',
-    caughtBy: { file: 'sim/sdk/outages.test', sign: /not ok .* ms in an outage/ },
+    caughtBy: outageTest(/not ok .* ms in an outage/),
     file: '#sdk/fleet/availability.js',
     find: 'this.#fetchError !== undefined && this.#options.runtime.now() < this.#overdueAtMs',
     replace: 'false',

@@ -4,6 +4,7 @@
  */
 import { json } from 'node:stream/consumers'
 import type { Plan } from '../sim/replication/plan.ts'
+import { beginPlan } from '../sim/replication/plan-watchdog.ts'
 import { run } from '../sim/replication/run.ts'
 
 export interface Catch {
@@ -12,6 +13,7 @@ export interface Catch {
 }
 
 for (const [index, plan] of ((await json(process.stdin)) as Plan[]).entries()) {
+  beginPlan(`the plan of seed ${plan.seed}`)
   const [breach] = run(plan).breaches
   if (breach === undefined) continue
   process.stdout.write(JSON.stringify({ index, breach } satisfies Catch))
