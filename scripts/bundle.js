@@ -1,6 +1,7 @@
 /**
  * Bundles the node and its dependencies into one file. Resolving and loading about 300 modules would otherwise take
- * half of the CPU time at startup. `bundle.js command` bundles the `ringhold` CLI for the Docker image.
+ * half of the CPU time at startup. `bundle.js command` does the same for the `ringhold` CLI: it turns cli/dist/main.js
+ * into cli/dist/ringhold.js, which cli/bin/ringhold.js runs. The compiled modules stay, so programs can import them.
  *
  *       dist/program.js ─┬─► dist/main.js         the executable bundle, with a source map
  *                        ├─► dist/lua.wasm        the Lua interpreter, with fuel metering added
@@ -16,25 +17,32 @@ import { fileURLToPath } from 'node:url'
 const root = fileURLToPath(new URL('..', import.meta.url))
 const programs = {
   node: { folder: 'services/cache-node/dist', entry: 'program.js', file: 'main.js', hasLua: true },
-  command: { folder: 'cli/dist', entry: '../bin/ringhold.js', file: 'ringhold.js' },
+  // The image links this file into its PATH.
+  command: { folder: 'cli/dist', entry: 'main.js', file: 'ringhold.js', hashbang: '#!/usr/bin/env node\n' },
 }
-const { entry, file, hasLua, ...place } = programs[process.argv[2] ?? 'node']
+const { entry, file, hasLua, hashbang = '', ...place } = programs[process.argv[2] ?? 'node']
 const folder = join(root, place.folder)
 const program = join(folder, file)
 /** The bundle is rebuilt if any of these is newer: the compiled sources, the installed packages or this script. */
 const origins = [
-  join(folder, '.tsbuildinfo'),
+  ...['sdk/dist', programs.node.folder, place.folder].map((dist) => join(root, dist, '.tsbuildinfo')),
   join(root, 'node_modules/.package-lock.json'),
   fileURLToPath(import.meta.url),
 ]
 const luaModule = 'node_modules/wasmoon-lua5.1/dist/liblua5.1.wasm'
-/** The package's licence file does not name the authors of the code that is compiled into its module. */
-const luaNotice = `
+/** The licence files of these packages do not name the authors of the code that they contain as WebAssembly. */
+const notices = {
+  'wasmoon-lua5.1': `
 lua.wasm also contains the following software, each under the MIT licence above:
 Lua 5.1, Copyright (C) 1994-2012 Lua.org, PUC-Rio
 musl, Copyright (C) 2005-2020 Rich Felker, et al.
 Emscripten, Copyright (C) 2010-2014 Emscripten authors
-`
+`,
+  undici: `
+undici also contains the following software under the MIT licence above:
+llhttp, Copyright Fedor Indutny, 2018
+`,
+}
 /**
  * Modules that dependencies load at startup for features that Ringhold does not use: Fastify's version check of
  * third-party plugins and its `trustProxy`, Ajv's JSON Type Definition schemas, and pino's `redact` and transports in
@@ -62,7 +70,9 @@ async function bundle() {
       { name: 'http-without-undici', setup: httpWithoutUndici },
     ],
     // Bundled CommonJS packages need `require` to load Node.js built-in modules.
-    banner: { js: "import { createRequire } from 'node:module'\nconst require = createRequire(import.meta.url)" },
+    banner: {
+      js: `${hashbang}import { createRequire } from 'node:module'\nconst require = createRequire(import.meta.url)`,
+    },
     // V8 keeps the source text in memory, so comments and indentation are removed.
     minifyWhitespace: true,
     minifySyntax: true,
@@ -110,7 +120,7 @@ function mapsFirst({ path }) {
   return path.endsWith('.map') ? -1 : 1
 }
 
-/** Replaces a file atomically, so that a node starting at the same time never reads a partial file. */
+/** Replaces a file atomically, so that a program starting at the same time never reads a partial file. */
 function replace(path, contents) {
   writeFileSync(`${path}.new`, contents)
   renameSync(`${path}.new`, path)
@@ -131,5 +141,5 @@ function licenceOf(place) {
   const { name, version, license, author } = JSON.parse(readFileSync(join(place, 'package.json'), 'utf8'))
   const file = readdirSync(place).find((entry) => /^licen[cs]e/i.test(entry))
   const text = file ? readFileSync(join(place, file), 'utf8') : `${license}, ${author?.name ?? author}\n`
-  return `${name} ${version}\n\n${text}${name === 'wasmoon-lua5.1' ? luaNotice : ''}`
+  return `${name} ${version}\n\n${text}${notices[name] ?? ''}`
 }

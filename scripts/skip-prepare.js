@@ -5,7 +5,7 @@
  */
 import { existsSync } from 'node:fs'
 
-const programs = ['../cli/dist/main.js', '../services/cache-node/dist/main.js']
+const programs = ['../cli/dist/ringhold.js', '../services/cache-node/dist/main.js']
 const isBuilt = programs.every((path) => existsSync(new URL(path, import.meta.url)))
 
 process.exitCode = process.env.npm_command === 'exec' && isBuilt ? 0 : 1

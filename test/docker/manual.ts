@@ -22,7 +22,12 @@ export class Shell {
   readonly #env: NodeJS.ProcessEnv
 
   constructor(variables: NodeJS.ProcessEnv) {
-    this.#env = { ...process.env, ...variables, TEST_NODE: process.execPath, TEST_CLI: join(root, 'cli/dist/main.js') }
+    this.#env = {
+      ...process.env,
+      ...variables,
+      TEST_NODE: process.execPath,
+      TEST_CLI: join(root, 'cli/bin/ringhold.js'),
+    }
     for (const name of ['deploy', 'docker-compose.yml', 'docker-compose.tls.yml'])
       cpSync(join(root, name), join(this.folder, name), { recursive: true })
   }

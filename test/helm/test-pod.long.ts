@@ -51,7 +51,7 @@ test('the test passes only when all nodes have joined, also with mutual TLS and 
     const pod = objects.get('Pod')
     const { RINGHOLD_ADDRESS_MAP: _clusterNames, ...env } = variablesOf(t, pod, { objects, own })
     env.RINGHOLD_NODES = env.RINGHOLD_NODES.replace('ringhold.cache.svc:7001', new URL(first.clientUrl).host)
-    const command = [`${root}cli/dist/main.js`, ...pod.spec.containers[0].command.slice(1)]
+    const command = [`${root}cli/bin/ringhold.js`, ...pod.spec.containers[0].command.slice(1)]
     await t.rejects(runNode([...command, '--timeout=1s'], env), { code: 4 })
     await addNode(t, [first], 'n2', { tls, secrets, tokens })
     t.match((await runNode(command, env)).stdout, /ready .* with 2 nodes/)

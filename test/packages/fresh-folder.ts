@@ -44,7 +44,7 @@ export class FreshFolder {
     const packed = (await readdir(path)).filter((file) => file.endsWith('.tgz'))
     const sdk = packed.find((file) => file.includes('sdk')) as string
     await npmInstall(project, path, ['--ignore-scripts', ...packed.map((file) => `./${file}`)])
-    const fleet = await RunningFleet.start(join(root, 'cli/dist/main.js'))
+    const fleet = await RunningFleet.start(join(root, 'cli/bin/ringhold.js'))
     t.teardown(() => fleet.stop())
     const { nodes: [node] = [] } = await fleet.until('ready')
     return new FreshFolder(path, sdk, node?.url ?? '')

@@ -68,6 +68,18 @@ async function tryAll(t: Test, folder: string, programs: Readonly<Record<string,
     t.strictSame({ stdout, stderr }, { stdout: 'hello\n', stderr: '' }, file)
   }
   await checkReadmeExample(t, folder, node?.url ?? '')
+  await checkCliFiles(t, folder)
+}
+
+/** Checks that a program can run the CLI by importing it, and that the bundle has its source map and licences. */
+async function checkCliFiles(t: Test, folder: string): Promise<void> {
+  for (const path of ['bin/ringhold.js', 'dist/main.js']) {
+    await writeFile(join(folder, 'cli.mjs'), `import '@ringhold/cli/${path}'`)
+    const { stdout } = await run(process.execPath, ['cli.mjs', '--version'], { cwd: folder })
+    t.match(stdout, /^\d+\.\d+\.\d+\n$/, path)
+  }
+  const files = await readdir(join(folder, 'node_modules/@ringhold/cli/dist'))
+  for (const file of ['ringhold.js.map', 'LICENSES.txt']) t.ok(files.includes(file), file)
 }
 
 /** Checks that the README's example prints what it says, in a folder where the SDK is installed. */

@@ -153,7 +153,7 @@ async function partOf<T>(file: Promise<{ default: NoInfer<T> }>, select: (undici
   try {
     return (await file).default
   } catch {
-    // A computed path keeps the entry point out of the image's bundle.
+    // A computed path keeps the entry point out of the bundle.
     return select(await import(import.meta.resolve('undici')))
   }
 }
