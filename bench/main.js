@@ -22,7 +22,7 @@ const benchmarks = new Map([
   ['sizes', ['key-sizes.js', 'the time of `ringhold keys --biggest`, and its effect on other clients']],
   [
     'store',
-    ['dist/store/main.js', "the store's memory, pauses and hit ratio", '--expose-gc', '--max-old-space-size=8000'],
+    ['dist/store/main.js', "the store's memory and pauses", '--expose-gc', '--max-old-space-size=8000'],
   ],
   ['web-service', ['web-service/main.js', 'the pages per second of a Fastify process with each client']],
 ])

@@ -3,7 +3,6 @@ import { readFileSync } from 'node:fs'
 import { gunzipSync } from 'node:zlib'
 import { giveUp, optionsOf } from '../../chaos/dist/options.js'
 import { random } from '../dist/store/random.js'
-import { zipfian } from '../dist/store/traces.js'
 import { clients } from './clients.js'
 
 const usage = `npm run bench -- read-through [options]
@@ -60,6 +59,26 @@ export function workloadOf({ trace, keys, skew, requests, rounds, invalidate }) 
   return {
     warmUp: all.slice(0, half),
     rounds: Array.from({ length: rounds }, (_, round) => all.slice(startOf(round), startOf(round + 1))),
+  }
+}
+
+/** Returns a generator of Zipf-distributed integers in [0, `count`), with probability proportional to rank^−`skew`. */
+function zipfian(count, skew, next) {
+  const sums = new Float64Array(count)
+  let sum = 0
+  for (let rank = 0; rank < count; rank++) {
+    sum += (rank + 1) ** -skew
+    sums[rank] = sum
+  }
+  return () => {
+    const wanted = next() * sum
+    let [low, high] = [0, count - 1]
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (sums[middle] < wanted) low = middle + 1
+      else high = middle
+    }
+    return low
   }
 }
 

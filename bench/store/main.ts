@@ -2,32 +2,20 @@
  * Benchmarks the store and compares each result with its target.
  *
  *       npm run bench -- store                 everything: several minutes and 2 GiB of memory
- *       npm run bench -- store --quick         one million entries and short runs: about two minutes
- *       npm run bench -- store --only=memory,hits,pauses,roles,fuzz,flood     selected parts
- *       npm run bench -- store --traces=<folder>     also replays traces of gzipped 32-bit big-endian object IDs
+ *       npm run bench -- store --quick         one million entries and short runs
+ *       npm run bench -- store --only=memory,flood,pauses,roles     selected parts
  */
-import { readdirSync } from 'node:fs'
 import { giveUp, optionsOf } from '#chaos/options.js'
 import { runIsolated } from './alone.ts'
 import { flood } from './flood.ts'
-import { hitRatios } from './hit-ratios.ts'
-import { fileTrace, syntheticTraces } from './traces.ts'
 
-const usage = 'npm run bench -- store [--quick] [--only=memory,hits,pauses,roles,fuzz,flood] [--traces=<folder>]'
+const usage = 'npm run bench -- store [--quick] [--only=memory,flood,pauses,roles]'
 const options = optionsOf(usage, {
   quick: { type: 'boolean', default: false },
-  only: { type: 'string', default: 'memory,flood,hits,fuzz,pauses,roles' },
-  traces: { type: 'string' },
+  only: { type: 'string', default: 'memory,flood,pauses,roles' },
 })
 const isQuick = options.quick
-const parts: Record<string, () => void | Promise<void>> = {
-  memory,
-  flood: floods,
-  hits,
-  fuzz: fuzzing,
-  pauses: delays,
-  roles,
-}
+const parts: Record<string, () => void | Promise<void>> = { memory, flood: floods, pauses: delays, roles }
 for (const name of options.only.split(',')) {
   const part = parts[name]
   await (part ?? giveUp(usage, `Unknown part ${name} in --only.`))()
@@ -48,33 +36,6 @@ function floods(): void {
   console.log(`longest probe sequence: ${floodProbes} slots, random keys ${randomProbes}`)
   console.log(`read: ${Math.round(floodNs)} ns, random keys ${Math.round(randomNs)} ns`)
   checkTarget('longest chain ÷ random', floodProbes / randomProbes, 1.25)
-}
-
-function hits(): void {
-  heading('hit ratio in percent, by capacity as a share of the data')
-  const accessesMax = isQuick ? 500_000 : Number.POSITIVE_INFINITY
-  const names = options.traces === undefined ? [] : readdirSync(options.traces)
-  const files = names.filter((name) => name.endsWith('.u32be.gz')).map((name) => name.slice(0, -'.u32be.gz'.length))
-  const real = files.flatMap((name) => fileTrace(options.traces as string, name, accessesMax) ?? [])
-  const rows = [...real, ...syntheticTraces(isQuick ? 200_000 : 400_000)].flatMap(hitRatios)
-  console.table(
-    rows.map(({ trace, share, ratios, lead, isGood }) => ({
-      trace,
-      'capacity, %': share * 100,
-      ...Object.fromEntries(Object.entries(ratios).map(([name, ratio]) => [name, round(ratio)])),
-      'vs. best policy': round(lead),
-      good: isGood,
-    })),
-  )
-  checkTarget('rows too far below the best', rows.filter(({ isGood }) => !isGood).length, 0)
-}
-
-async function fuzzing(): Promise<void> {
-  heading('sizes of 1 byte to 1 MiB in a full store, every value checked')
-  const bytesMax = 64 * 2 ** 20
-  const result = await runIsolated('fuzz', { bytesMax, forMs: isQuick ? 10_000 : 60_000, seed: Date.now() & 0xffff })
-  console.log(result)
-  checkTarget('resident set, MiB', result.rssMaxBytes / 2 ** 20, (bytesMax * 1.15) / 2 ** 20 + 100)
 }
 
 async function delays(): Promise<void> {

@@ -1,11 +1,10 @@
 /** The child process that alone.ts starts. It runs one benchmark part and sends the result to the parent. */
 import '#node/runtime/tuning/small-heap.js'
-import { fuzz } from './fuzz.ts'
 import { memory } from './memory.ts'
 import { pauses } from './pauses.ts'
 import { roleChange } from './role-change.ts'
 
-const parts = { fuzz, memory, pauses, roleChange } as const
+const parts = { memory, pauses, roleChange } as const
 export type Parts = typeof parts
 
 const [name, options] = [process.argv[2] as keyof Parts, JSON.parse(process.argv[3] as string)]

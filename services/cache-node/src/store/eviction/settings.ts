@@ -5,7 +5,7 @@
  *       new ──► probation ──► evicted (remembered)          main ◄── new, if it was recently evicted
  *                   └─ read ──► main ──► evicted                  └─ read ──► reinserted into main
  *
- * No setting is best for every workload, so the tuner chooses among five. On the traces in bench/store:
+ * No setting is best for every workload, so the tuner chooses among five. On recorded and generated traces:
  *
  * - 10 % probation wins most often.
  * - No probation (CLOCK, close to LRU) wins when the newest entries are the most popular.
