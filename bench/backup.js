@@ -14,23 +14,24 @@ import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
 import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
 import { Ringhold } from '@ringhold/sdk'
-import { freePorts } from '#support/free-ports.js'
+import { allocatorEnv } from '#node/config/allocator.js'
+import { startNodes } from './nodes.js'
+import { killOnExit } from './peers/processes.js'
 
 const [entries = 1_000_000, valueBytes = 100] = process.argv.slice(2).map(Number)
 const bin = fileURLToPath(new URL('../cli/bin/ringhold.js', import.meta.url))
 const folder = mkdtempSync(join(tmpdir(), 'ringhold-bench-'))
+process.on('exit', () => rmSync(folder, { recursive: true, force: true }))
 const file = join(folder, 'fleet.jsonl.gz')
 const names = ['json', 'bytes', 'tagged', 'expiring', 'stale']
 const valueBytesMax = Math.max(valueBytes + 100, 1_048_576)
 const env = {
-  ...process.env,
-  RINGHOLD_STATE_DIR: join(folder, 'state'),
+  ...allocatorEnv,
   RINGHOLD_CACHES: JSON.stringify(Object.fromEntries(names.map((name) => [name, { valueBytesMax }]))),
 }
 const tomorrow = Date.now() + 86_400_000
@@ -60,31 +61,21 @@ async function forEach(count, visit) {
 }
 
 async function withFleet(nodes, use) {
-  const [port] = await freePorts(2 * nodes)
   const memory = `${64 + Math.ceil((3 * entries * (valueBytes + 150)) / nodes / 2 ** 20) + Math.ceil(valueBytes / 2 ** 15)}MiB`
-  const flags = ['--nodes', nodes, '--port', port, '--peer-port', port + nodes, '--memory', memory, '--no-console']
-  const up = spawn(process.execPath, [bin, 'up', '--json', ...flags], { env, stdio: ['ignore', 'pipe', 'inherit'] })
-  const exited = once(up, 'exit')
-  try {
-    for await (const line of createInterface({ input: up.stdout })) if (JSON.parse(line).event === 'ready') break
-    up.stdout.resume()
-    const client = await Ringhold.connect({ nodes: [`http://127.0.0.1:${port}`], timeoutMs: 60_000, valueBytesMax })
-    const caches = names.map((name) => client.cache(name))
-    return await use((index) => caches[index % names.length]).finally(() => client.destroy())
-  } finally {
-    // A second signal kills the nodes, which would otherwise hand all entries to each other as they leave.
-    const stopping = setInterval(() => up.kill(), 500)
-    await exited
-    clearInterval(stopping)
-  }
+  const fleet = await startNodes(nodes, { copies: 2, memory, env })
+  const client = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 60_000, valueBytesMax })
+  const caches = names.map((name) => client.cache(name))
+  await use((index) => caches[index % names.length], fleet.urls[0])
+  client.destroy()
+  await fleet.stop()
 }
 
 /** Runs a command of the CLI, prints its resource usage, and returns its JSON output. */
-async function measure(command) {
+async function measure(command, url) {
   const report = `process.on('exit', () => console.log(JSON.stringify(process.resourceUsage())))`
-  const words = ['--import', `data:text/javascript,${report}`, bin, command, file, '--json']
+  const words = ['--import', `data:text/javascript,${report}`, bin, command, file, '--json', '--seeds', url]
   const startedAt = performance.now()
-  const child = spawn(process.execPath, words, { env, stdio: ['ignore', 'pipe', 'inherit'] })
+  const child = killOnExit(spawn(process.execPath, words, { stdio: ['ignore', 'pipe', 'inherit'] }))
   const [output, [code]] = await Promise.all([text(child.stdout), once(child, 'exit')])
   if (code !== 0) throw new Error(`ringhold ${command} exited with code ${code}: ${output}`)
   const [document, usage] = output.trim().split('\n').map(JSON.parse)
@@ -95,36 +86,32 @@ async function measure(command) {
   return document
 }
 
-try {
-  const brief = Math.ceil(entries / 100)
-  // The short-lived entries must outlast the backup, which takes longer with more data.
-  const briefMs = 5_000 + entries / 50
-  let expiredAt
-  await withFleet(3, async (cacheOf) => {
-    await forEach(entries, (index) => cacheOf(index).importEntry(`key:${index}`, entryOf(index)))
-    await forEach(brief, (index) => cacheOf(index).set(`brief:${index}`, 'code', { ttlMs: Math.ceil(briefMs) }))
-    expiredAt = Date.now() + briefMs
-    await measure('backup')
+const brief = Math.ceil(entries / 100)
+// The short-lived entries must outlast the backup, which takes longer with more data.
+const briefMs = 5_000 + entries / 50
+let expiredAt
+await withFleet(3, async (cacheOf, url) => {
+  await forEach(entries, (index) => cacheOf(index).importEntry(`key:${index}`, entryOf(index)))
+  await forEach(brief, (index) => cacheOf(index).set(`brief:${index}`, 'code', { ttlMs: Math.ceil(briefMs) }))
+  expiredAt = Date.now() + briefMs
+  await measure('backup', url)
+})
+await withFleet(4, async (cacheOf, url) => {
+  await sleep(Math.max(0, expiredAt - Date.now()))
+  await measure('restore', url)
+  let [different, returned, driftMs] = [0, 0, 0]
+  await forEach(entries, async (index) => {
+    const found = await cacheOf(index).exportEntry(`key:${index}`)
+    const wanted = entryOf(index)
+    const drift = Math.abs((found?.expiresAt ?? 0) - (wanted.expiresAt ?? 0))
+    const comparable = found && { ...found, value: Buffer.from(found.value), expiresAt: wanted.expiresAt }
+    if (drift > driftMsMax || !isDeepStrictEqual(comparable, wanted)) different++
+    else driftMs = Math.max(driftMs, drift)
   })
-  await withFleet(4, async (cacheOf) => {
-    await sleep(Math.max(0, expiredAt - Date.now()))
-    await measure('restore')
-    let [different, returned, driftMs] = [0, 0, 0]
-    await forEach(entries, async (index) => {
-      const found = await cacheOf(index).exportEntry(`key:${index}`)
-      const wanted = entryOf(index)
-      const drift = Math.abs((found?.expiresAt ?? 0) - (wanted.expiresAt ?? 0))
-      const comparable = found && { ...found, value: Buffer.from(found.value), expiresAt: wanted.expiresAt }
-      if (drift > driftMsMax || !isDeepStrictEqual(comparable, wanted)) different++
-      else driftMs = Math.max(driftMs, drift)
-    })
-    await forEach(brief, async (index) => {
-      if (await cacheOf(index).has(`brief:${index}`)) returned++
-    })
-    console.log(`${different} of ${entries} entries differ, and ${returned} of ${brief} expired entries returned`)
-    console.log(`expiry times moved by at most ${driftMs} ms`)
-    if (different + returned > 0) process.exitCode = 1
+  await forEach(brief, async (index) => {
+    if (await cacheOf(index).has(`brief:${index}`)) returned++
   })
-} finally {
-  rmSync(folder, { recursive: true, force: true })
-}
+  console.log(`${different} of ${entries} entries differ, and ${returned} of ${brief} expired entries returned`)
+  console.log(`expiry times moved by at most ${driftMs} ms`)
+  if (different + returned > 0) process.exitCode = 1
+})

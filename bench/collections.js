@@ -6,8 +6,8 @@ import { Ringhold } from '@ringhold/sdk'
 import { Redis } from 'ioredis'
 import { giveUp, optionsOf } from '../chaos/dist/options.js'
 import { median } from '../chaos/dist/soak/resources.js'
-import { cpuMsOf, host } from './peers/processes.js'
-import { startRespFleet } from './resp-fleet.js'
+import { startNodes } from './nodes.js'
+import { host } from './peers/processes.js'
 
 const usage = `npm run bench -- collections [OPTIONS]
 
@@ -58,11 +58,10 @@ const loads = {
   },
 }
 
-for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
 const caches = { default: { valueBytesMax: 8_388_608, groupByHashTag: true } }
-const { port, fleet } = await startRespFleet(3, { RINGHOLD_CACHES: JSON.stringify(caches) })
-const clients = Array.from({ length: clientCount }, () => new Redis({ host, port }))
-const sdk = await Ringhold.connect({ nodes: [(await fleet[0].ready()).client] })
+const fleet = await startNodes(3, { copies: 2, hasRedisPort: true, env: { RINGHOLD_CACHES: JSON.stringify(caches) } })
+const clients = Array.from({ length: clientCount }, () => new Redis({ host, port: fleet.redisPorts[0] }))
+const sdk = await Ringhold.connect({ nodes: [fleet.urls[0]] })
 
 const cells = []
 for (const size of sizes) for (const [name, load] of Object.entries(loads)) cells.push(await filled(name, load, size))
@@ -96,7 +95,7 @@ function largeCells() {
 async function filled(name, load, size) {
   const { ring } = sdk
   const isForwarded = (key) =>
-    !ring.owners(ring.token(load.isGroup ? `{ringhold:group}${key}` : key)).includes(fleet[0].name)
+    !ring.owners(ring.token(load.isGroup ? `{ringhold:group}${key}` : key)).includes(fleet.names[0])
   const key = Array.from({ length: 100 }, (_, at) => `${cells.length}:${at}`).find(isForwarded)
   // A command on more than 256 keys of a group would run key by key.
   const step = load.isGroup ? 256 : 8_192
@@ -121,8 +120,10 @@ async function run({ load, size, key, calls }, continues) {
 }
 
 async function measure(cell) {
-  const cpuMs = () => fleet.reduce((sum, { child }) => sum + cpuMsOf(child.pid), 0)
-  const [cpuMsBefore, startedAt] = [cpuMs(), performance.now()]
+  const [cpuMsBefore, startedAt] = [fleet.cpuMs(), performance.now()]
   const count = await run(cell, (sent) => sent === 0 || performance.now() - startedAt < roundMs)
-  return { rate: (1_000 * count) / (performance.now() - startedAt), cpuUs: (1_000 * (cpuMs() - cpuMsBefore)) / count }
+  return {
+    rate: (1_000 * count) / (performance.now() - startedAt),
+    cpuUs: (1_000 * (fleet.cpuMs() - cpuMsBefore)) / count,
+  }
 }

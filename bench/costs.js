@@ -16,11 +16,11 @@ import {
   writeCommand,
   writeHello,
 } from '@ringhold/sdk/protocol'
+import { startNodes } from './nodes.js'
 import { buildOf, thisBuild } from './peers/builds.js'
 import { probe, totalsOf } from './peers/counts.js'
 import { host } from './peers/processes.js'
 import { aligned } from './peers/report.js'
-import { startNodes } from './peers/servers.js'
 import { thirdLowest } from './peers/statistics.js'
 
 /** Heap bytes differ between versions of V8, so they are checked only on the container image's version of Node.js. */

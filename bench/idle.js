@@ -5,10 +5,10 @@
  *      npm run bench -- idle [keys per node] [commit or folder]      default: 1,000,000 keys, and no other build
  */
 import { pathToFileURL } from 'node:url'
+import { startNodes } from './nodes.js'
 import { atRest, atRestTableOf } from './peers/at-rest.js'
 import { buildOf, thisBuild } from './peers/builds.js'
 import { host } from './peers/processes.js'
-import { startNodes } from './peers/servers.js'
 
 const [keysPerNode = 1_000_000, ...others] = process.argv.slice(2)
 const nodes = 3
@@ -18,7 +18,7 @@ const times = { settleMs: 40_000, runMs: 60_000 }
 
 async function fill(servers, build) {
   const { Ringhold } = await import(pathToFileURL(build.sdk))
-  const client = await Ringhold.connect({ nodes: [`http://${host}:${servers.ports[0]}`], timeoutMs: 60_000 })
+  const client = await Ringhold.connect({ nodes: [servers.urls[0]], timeoutMs: 60_000 })
   const cache = client.cache('default')
   const value = Buffer.alloc(100)
   let left = Math.ceil((Number(keysPerNode) * nodes) / copies)

@@ -4,21 +4,16 @@
  *
  *      npm run bench -- sizes [keys] [prefixes]      default: 1,000,000 keys with 10 prefixes
  */
-import { execFile, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { createInterface } from 'node:readline'
+import { execFile } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual, promisify } from 'node:util'
 import { Ringhold } from '@ringhold/sdk'
-import { freePorts } from '#support/free-ports.js'
+import { allocatorEnv } from '#node/config/allocator.js'
+import { startNodes } from './nodes.js'
 
 const [keys = 1_000_000, prefixes = 10] = process.argv.slice(2).map(Number)
 const bin = fileURLToPath(new URL('../cli/bin/ringhold.js', import.meta.url))
-const env = { ...process.env, RINGHOLD_STATE_DIR: mkdtempSync(join(tmpdir(), 'ringhold-bench-')) }
 /** The first keys have large values of distinct sizes, in descending order. */
 const largeKeys = 200
 
@@ -68,8 +63,8 @@ async function fill(cache) {
 }
 
 async function runCommand() {
-  const words = [bin, 'keys', '--biggest', '20', '--by-prefix', '--json']
-  return JSON.parse((await promisify(execFile)(process.execPath, words, { env })).stdout)
+  const words = [bin, 'keys', '--biggest', '20', '--by-prefix', '--json', '--seeds', fleet.urls[0]]
+  return JSON.parse((await promisify(execFile)(process.execPath, words)).stdout)
 }
 
 /** Runs commands concurrently. Each read is timed from when it was due, so that a stall counts for all that it delays. */
@@ -91,23 +86,9 @@ async function measure(cache, commands) {
   if (wrong > 0 || (commands === 1 && (seconds > 10 || p99Ms >= 50))) process.exitCode = 1
 }
 
-const [port] = await freePorts(9)
-const ports = ['--port', port, '--peer-port', port + 3, '--resp-port', port + 6]
-const flags = ['--nodes', 3, ...ports, '--memory', `${64 + Math.ceil(keys / 5_000)}MiB`, '--no-console']
-const up = spawn(process.execPath, [bin, 'up', '--json', ...flags], { env, stdio: ['ignore', 'pipe', 'inherit'] })
-const exited = once(up, 'exit')
-let client
-try {
-  for await (const line of createInterface({ input: up.stdout })) if (JSON.parse(line).event === 'ready') break
-  up.stdout.resume()
-  client = await Ringhold.connect({ nodes: [`http://127.0.0.1:${port}`], timeoutMs: 60_000 })
-  await fill(client.cache('default'))
-  for (const commands of [0, 1, 1, 8]) await measure(client.cache('default'), commands)
-} finally {
-  client?.destroy()
-  // A second signal kills the nodes, which would otherwise hand all entries to each other as they leave.
-  const stopping = setInterval(() => up.kill(), 500)
-  await exited
-  clearInterval(stopping)
-  rmSync(env.RINGHOLD_STATE_DIR, { recursive: true, force: true })
-}
+const memory = `${64 + Math.ceil(keys / 5_000)}MiB`
+const fleet = await startNodes(3, { copies: 2, memory, env: allocatorEnv })
+const client = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 60_000 })
+await fill(client.cache('default'))
+for (const commands of [0, 1, 1, 8]) await measure(client.cache('default'), commands)
+process.exit()

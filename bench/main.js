@@ -20,10 +20,7 @@ const benchmarks = new Map([
   ['resp', ['resp.js', 'the Redis port against Valkey or Redis']],
   ['scripts', ['scripts.js', 'the Lua runtime without a node']],
   ['sizes', ['key-sizes.js', 'the time of `ringhold keys --biggest`, and its effect on other clients']],
-  [
-    'store',
-    ['dist/store/main.js', "the store's memory and pauses", '--expose-gc', '--max-old-space-size=8000'],
-  ],
+  ['store', ['dist/store/main.js', "the store's memory and pauses", '--expose-gc', '--max-old-space-size=8000']],
   ['web-service', ['web-service/main.js', 'the pages per second of a Fastify process with each client']],
 ])
 

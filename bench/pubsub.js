@@ -11,12 +11,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Ringhold } from '@ringhold/sdk'
 import { Redis } from 'ioredis'
-import { Fleet } from '../chaos/dist/fleet.js'
 import { giveUp, optionsOf } from '../chaos/dist/options.js'
 import { median } from '../chaos/dist/soak/resources.js'
 import { containerBytesFor } from '../services/cache-node/dist/memory/sizes.js'
-import { freePorts } from '../test/support/dist/free-ports.js'
 import { until } from '../test/support/dist/until.js'
+import { startNodes } from './nodes.js'
 import { cpuMsOf, host } from './peers/processes.js'
 import { redisVersion, startRedis } from './peers/redis-cluster.js'
 
@@ -43,24 +42,18 @@ for (const name of chosen) if (!Object.hasOwn(parts, name)) giveUp(usage, `There
 const subscriberCount = 10
 const text = 'x'.repeat(100)
 const mebibyte = 2 ** 20
-const fleets = []
 const folder = mkdtempSync(join(tmpdir(), 'ringhold-bench-'))
-process.on('exit', () => {
-  for (const fleet of fleets) for (const node of fleet.running) node.signal('SIGKILL')
-  rmSync(folder, { recursive: true, force: true })
-})
-for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
+process.on('exit', () => rmSync(folder, { recursive: true, force: true }))
 for (const name of chosen) await parts[name]()
 process.exit()
 
 async function rate() {
-  const { fleet, ports } = await startFleet(3)
+  const fleet = await startFleet(3)
   const cluster = await startRedis(3, { copies: 1, folder })
-  const clusterPids = cluster?.children.map(({ pid }) => pid)
   const sides = [
-    ...(cluster ? [await redisSide(`${redisVersion()}, ioredis`, cluster.ports, clusterPids)] : []),
+    ...(cluster ? [await redisSide(`${redisVersion()}, ioredis`, cluster.ports, cluster.pids)] : []),
     await sdkSide(fleet),
-    await redisSide('Ringhold, ioredis', ports, fleet.pids),
+    await redisSide('Ringhold, ioredis', fleet.redisPorts, fleet.pids),
   ]
   const rounds = Number(options.rounds)
   for (let round = -Math.min(rounds, 3); round < rounds; round++)
@@ -75,7 +68,7 @@ async function rate() {
     const cpu = `${median(results.map(({ cpuUs }) => cpuUs)).toFixed(1)} µs of server CPU per message`
     console.log(`  ${name.padEnd(24)}${perSecond.padStart(10)} deliveries/s  × ${middle} (${least} to ${most})  ${cpu}`)
   }
-  await Promise.all([...sides.map((side) => side.close()), cluster?.stop(), fleet.end()])
+  await Promise.all([...sides.map((side) => side.close()), cluster?.stop(), fleet.stop()])
 }
 
 /** Publishes for one round, and counts the time until every subscriber has every message. */
@@ -115,16 +108,17 @@ async function redisSide(name, ports, pids) {
  */
 async function fanOut() {
   const [count, memoryBytes] = [Number(options.subscribers), 64 * mebibyte]
-  const { fleet, ports } = await startFleet(1, '64MiB')
+  const fleet = await startFleet(1, '64MiB')
+  const [port] = fleet.redisPorts
   const stalledCount = Math.ceil(count / 100)
   const subscribers = []
   for (let at = 0; at < count; at += 100) {
     const batch = Array.from({ length: Math.min(100, count - at) }, (_, index) => at + index)
-    subscribers.push(...(await Promise.all(batch.map((index) => rawSubscriber(ports[0], index < stalledCount + 10)))))
+    subscribers.push(...(await Promise.all(batch.map((index) => rawSubscriber(port, index < stalledCount + 10)))))
   }
   for (const { socket } of subscribers.slice(0, stalledCount)) socket.pause()
   const readers = subscribers.slice(stalledCount)
-  const publisher = new Redis({ host, port: ports[0] })
+  const publisher = new Redis({ host, port })
   const sent = { all: 0, busy: 0 }
   const publish = (channel, message) => {
     sent[channel] +=
@@ -148,7 +142,7 @@ async function fanOut() {
   if (peakBytes > boundBytes || open !== readers.length) process.exitCode = 1
   publisher.disconnect()
   for (const { socket } of subscribers) socket.destroy()
-  await fleet.end()
+  await fleet.stop()
 }
 
 /** Subscribes over the Redis protocol, and then counts the bytes that arrive. */
@@ -165,9 +159,6 @@ async function rawSubscriber(port, isBusy) {
   return subscriber
 }
 
-async function startFleet(size, memory) {
-  const ports = await freePorts(size)
-  const fleet = await Fleet.start({ size, memory, envOf: (index) => ({ RINGHOLD_RESP_PORT: `${ports[index]}` }) })
-  fleets.push(fleet)
-  return { fleet, ports }
+function startFleet(size, memory) {
+  return startNodes(size, { copies: 2, memory, hasSecret: true, hasRedisPort: true })
 }

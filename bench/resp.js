@@ -13,8 +13,8 @@ import { giveUp, optionsOf } from '../chaos/dist/options.js'
 import { median } from '../chaos/dist/soak/resources.js'
 import { freePorts } from '../test/support/dist/free-ports.js'
 import { until } from '../test/support/dist/until.js'
+import { startNodes } from './nodes.js'
 import { cpuMsOf, host, isInstalled, start } from './peers/processes.js'
-import { startRespFleet } from './resp-fleet.js'
 
 const keyCount = 10_000
 /** These are the keys that `redis-benchmark -r` uses. */
@@ -89,7 +89,6 @@ if (serverProgram === undefined)
 /** A replica writes the snapshot of its first sync to this folder. */
 const folder = mkdtempSync(join(tmpdir(), 'ringhold-bench-'))
 process.on('exit', () => rmSync(folder, { recursive: true, force: true }))
-for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
 
 console.log(
   `${keyCount.toLocaleString('en-US')} keys with values of ${value.length} bytes. Medians of ${rounds} rounds.`,
@@ -213,12 +212,12 @@ async function startRedis({ hasReplica }) {
   return { name, port, client, counter: 'counter', pids: processes.map(({ pid }) => pid) }
 }
 
-/** Starts a fleet that has all keys. */
+/** Starts a fleet that has all keys. Clients connect to its first node, as they would to Redis. */
 async function startFleet(name, size) {
-  const { port, fleet } = await startRespFleet(size)
-  const counter = await keyNotOwnedBy(fleet[0])
-  const { client: url } = await fleet[0].ready()
-  return { name, port, url, client: await filled(port), counter, pids: fleet.map(({ child }) => child.pid) }
+  const { names, urls, redisPorts, pids } = await startNodes(size, { copies: 2, hasRedisPort: true })
+  const [url, port] = [urls[0], redisPorts[0]]
+  const counter = await keyNotOwnedBy(names[0], url)
+  return { name, port, url, client: await filled(port), counter, pids }
 }
 
 /** Connects the SDK to the node that the fleet's Redis client uses. It has a cache of its own, for its value format. */
@@ -230,11 +229,11 @@ async function withSdk({ url, pids }) {
 }
 
 /** Returns an unused key of which the node is neither coordinator nor replica, or undefined if it owns every key. */
-async function keyNotOwnedBy(node) {
-  const client = await Ringhold.connect({ nodes: [(await node.ready()).client] })
+async function keyNotOwnedBy(name, url) {
+  const client = await Ringhold.connect({ nodes: [url] })
   const { ring } = client
   await client.close()
-  return keys.map((_, at) => `counter:${at}`).find((key) => !ring.owners(ring.token(key)).includes(node.name))
+  return keys.map((_, at) => `counter:${at}`).find((key) => !ring.owners(ring.token(key)).includes(name))
 }
 
 /** Connects to a server and stores all keys, so that every read is a hit. Returns the client. */

@@ -1,20 +1,19 @@
 #!/usr/bin/env node
 /**
  * Opens many concurrent connections to one node and uses each of them repeatedly. The connections are spread over
- * several processes to stay below the open-file limit, and the node runs with the system's hard limit.
+ * several processes to stay below the open-file limit. Node.js raises that limit to the system's hard one.
  *
  *       npm run bench -- connections [--connections <number>] [--rounds <number>]
  *
  * Prints the reason and exits with code 1 if a connection is refused or lost, a reply is wrong or missing, memory keeps
  * growing, or the node does not release closed connections.
  */
-import { execFileSync, fork, spawn } from 'node:child_process'
+import { fork } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { optionsOf } from '../../chaos/dist/options.js'
-import { freePorts } from '../../test/support/dist/free-ports.js'
 import { until } from '../../test/support/dist/until.js'
+import { startNodes } from '../nodes.js'
+import { killOnExit } from '../peers/processes.js'
 
 const values = optionsOf('npm run bench -- connections [--connections <number>] [--rounds <number>]', {
   connections: { type: 'string', default: '10000' },
@@ -32,35 +31,18 @@ const bytesPerConnectionMax = 65_536
 const roundsToJudge = 200
 const growthBytesMax = 33_554_432
 
-const [port, peerPort] = await freePorts(2)
-const main = createRequire(import.meta.url).resolve('@ringhold/cache-node/main')
-const node = spawn('sh', ['-c', 'ulimit -n "$(ulimit -Hn)"; exec "$0" "$1"', process.execPath, main], {
-  env: {
-    PATH: process.env.PATH,
-    RINGHOLD_NAME: 'node-1',
-    RINGHOLD_PORT: String(port),
-    RINGHOLD_PEER_PORT: String(peerPort),
-    RINGHOLD_COPIES: '1',
-    RINGHOLD_LOG_LEVEL: 'silent',
-  },
-  stdio: ['ignore', 'ignore', 'inherit'],
-})
+const nodes = await startNodes(1)
+const [port] = nodes.ports
 const children = []
-process.on('exit', () => {
-  for (const child of [node, ...children]) child.kill('SIGKILL')
-})
-for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
-
-const stats = () => fetch(`http://127.0.0.1:${port}/v1/stats`).then((reply) => reply.json())
+const stats = () => fetch(`${nodes.urls[0]}/v1/stats`).then((reply) => reply.json())
 const wrong = []
 const expect = (isSo, what) => isSo || wrong.push(what)
 
-await until(() => fetch(`http://127.0.0.1:${port}/readyz`).then(({ ok }) => ok), 'the node is ready')
-const before = residentBytes()
+const before = nodes.rssBytes()
 const begunMs = performance.now()
 for (let first = 0; first < connections; first += perProcess) {
   const share = Math.min(perProcess, connections - first)
-  children.push(fork(new URL('./client.js', import.meta.url), [port, share, first].map(String)))
+  children.push(killOnExit(fork(new URL('./client.js', import.meta.url), [port, share, first].map(String))))
 }
 const opened = sum(await Promise.all(children.map(heard)))
 const openedMs = performance.now() - begunMs
@@ -77,7 +59,7 @@ for (let round = 0; round < rounds; round++) {
   const right = sum(answers)
   expect(right === connections, `round ${round + 1}: ${connections - right} replies were wrong or missing`)
   slowestMs = Math.max(slowestMs, ...answers.map(({ tookMs }) => tookMs))
-  memory.push(residentBytes())
+  memory.push(nodes.rssBytes())
 }
 const { streams } = await stats()
 expect(streams === connections, `the node counts ${streams} streams`)
@@ -114,9 +96,4 @@ function heard(child) {
       resolve(message)
     })
   })
-}
-
-function residentBytes() {
-  const pages = Number(readFileSync(`/proc/${node.pid}/statm`, 'utf8').split(' ')[1])
-  return pages * Number(execFileSync('getconf', ['PAGESIZE']))
 }

@@ -44,7 +44,6 @@ if (chosen.length === 0) giveUp(usage, `No case has "${values.case}" in its name
 
 const folder = mkdtempSync(join(tmpdir(), 'ringhold-bench-'))
 process.on('exit', () => rmSync(folder, { recursive: true }))
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, () => process.exit(1))
 
 let isWrong = false
 console.log(`Node ${process.version}, ${seconds} s each${values.tls ? ', with TLS' : ''}`)

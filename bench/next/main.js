@@ -11,9 +11,9 @@ import { join } from 'node:path'
 import { giveUp, optionsOf } from '../../chaos/dist/options.js'
 import { npmInstall } from '../../test/dist/lockfiles/install.js'
 import { root } from '../../test/dist/lockfiles/projects.js'
+import { startNodes } from '../nodes.js'
 import { cpuMsOf, host, killOnExit } from '../peers/processes.js'
 import { aligned } from '../peers/report.js'
-import { startNodes } from '../peers/servers.js'
 import { median } from '../peers/statistics.js'
 
 const usage = `npm run bench -- next [options]
@@ -28,7 +28,6 @@ const connections = 16
 const options = readOptions()
 const folder = mkdtempSync(join(tmpdir(), 'ringhold-bench-'))
 process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }))
-for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
 
 const rows = JSON.stringify(Array.from({ length: 50 }, (_, id) => ({ id, title: crypto.randomUUID().repeat(2) })))
 let fetches = 0
@@ -86,7 +85,7 @@ async function build() {
 function start(cache) {
   const server = spawn(process.execPath, [next, 'start', '--hostname', host, '--port', '0'], {
     cwd: cache === 'ringhold' ? folder : join(folder, 'own'),
-    env: { ...env, CACHE: cache, RINGHOLD_NODES: `http://${host}:${fleet.ports[0]}` },
+    env: { ...env, CACHE: cache, RINGHOLD_NODES: fleet.urls[0] },
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   return new Promise((resolve, reject) => {

@@ -3,11 +3,11 @@
  * gets a fleet of its own, so that the counting does not slow down a timed measurement.
  */
 import { once } from 'node:events'
+import { startNodes } from '../nodes.js'
 import { thisBuild } from './builds.js'
 import { ClientProcess } from './client-process.js'
 import { aligned } from './report.js'
 import { scenariosOf } from './scenarios.js'
-import { startNodes } from './servers.js'
 import { median } from './statistics.js'
 
 export const probe = new URL('./counts-probe.js', import.meta.url).href

@@ -19,8 +19,6 @@ import { redisVersion } from './redis-cluster.js'
 import { restBesideBare, restTableOf } from './rest.js'
 import { median } from './statistics.js'
 
-for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
-
 const options = readOptions()
 const { serversEach, valueTypes, against, pace } = options
 const plan = planOf(options)

@@ -21,6 +21,10 @@ export class Servers {
     this.children = children
   }
 
+  get pids() {
+    return this.children.map(({ pid }) => pid)
+  }
+
   /** Returns the total CPU time of these servers in milliseconds. */
   cpuMs() {
     return this.children.reduce((sum, { pid }) => sum + cpuMsOf(pid), 0)

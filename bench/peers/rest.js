@@ -8,8 +8,8 @@ import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { freePorts } from '../../test/support/dist/free-ports.js'
 import { until } from '../../test/support/dist/until.js'
+import { startNodes } from '../nodes.js'
 import { cpuMsOf, host, isInstalled, start } from './processes.js'
-import { startNodes } from './servers.js'
 
 const path = '/v1/caches/default/keys/user:000042'
 /** Response headers that Node.js adds automatically. */

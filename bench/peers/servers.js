@@ -3,17 +3,13 @@
  * folder.
  */
 
-import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import http from 'node:http'
-import https from 'node:https'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { json } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { makeCertificates } from '../../cli/dist/fleet/certificates.js'
 import { freePorts } from '../../test/support/dist/free-ports.js'
-import { thisBuild } from './builds.js'
+import { startNodes } from '../nodes.js'
 import { host, isInstalled, Servers, start } from './processes.js'
 import { startRedis } from './redis-cluster.js'
 
@@ -23,8 +19,6 @@ import { startRedis } from './redis-cluster.js'
  * @property {'ringhold' | 'redis' | 'memcached' | 'bare'} server
  * @property {'open' | 'secret' | 'tls'} security   for Ringhold, 'tls' includes a secret
  * @property {import('./builds.js').Build} build
- *
- * @typedef {{ ca: string, cert: string, key: string }} TlsFiles
  */
 
 /**
@@ -49,51 +43,10 @@ export async function startServers(fleets, { count, copies }) {
   return started
 }
 
-/** @returns {Promise<TlsFiles>} */
+/** @returns {Promise<import('../nodes.js').TlsFiles>} */
 async function makeTlsFiles(folder) {
   const { ca, made } = await makeCertificates(folder, [['server']])
   return { ca, cert: made[0].cert, key: made[0].key }
-}
-
-/**
- * Starts a Ringhold fleet, and waits until all nodes agree on the ring and all replicas are in sync. `probe` is the URL
- * of a module that each node loads first, and that can exchange messages with this process.
- */
-export async function startNodes(size, { copies = 1, build = thisBuild, hasSecret = false, tls, probe, memory } = {}) {
-  const ports = await freePorts(size * 2)
-  const seeds = ports.slice(size).map((port) => `${host}:${port}`)
-  const envs = seeds.map((_, index) => ({
-    PATH: process.env.PATH,
-    RINGHOLD_NAME: `node-${index + 1}`,
-    RINGHOLD_PORT: String(ports[index]),
-    RINGHOLD_PEER_PORT: String(ports[size + index]),
-    RINGHOLD_SEEDS: seeds.join(','),
-    RINGHOLD_COPIES: String(copies),
-    RINGHOLD_LOG_LEVEL: 'silent',
-    ...(memory && { RINGHOLD_MEMORY: memory }),
-    ...(hasSecret && { RINGHOLD_SECRET: 'secret-of-the-benchmark' }),
-    ...(tls && { RINGHOLD_TLS_CERT: tls.cert, RINGHOLD_TLS_KEY: tls.key, RINGHOLD_TLS_CA: tls.ca }),
-  }))
-  const args = probe === undefined ? [build.node] : ['--import', probe, build.node]
-  const children = envs.map((env) => start(process.execPath, args, env, { hasIpc: probe !== undefined }))
-  const nodes = new Servers(ports.slice(0, size), children)
-  const fromAll = (path) => Promise.all(nodes.ports.map((port) => getJson(port, path, tls)))
-  const doAgree = async () =>
-    (await fromAll('/v1/topology')).every(
-      ({ ring, members }, _, [first]) =>
-        ring === first.ring && members.filter(({ status }) => status === 'alive').length === size,
-    )
-  await nodes.until(doAgree, 'the nodes agree on the ring')
-  const areInSync = async () => (await fromAll('/v1/stats')).every((stats) => stats.copies.underReplicatedTokens === 0)
-  if (copies > 1) await nodes.until(areInSync, 'the replicas are in sync')
-  return nodes
-}
-
-async function getJson(port, path, tls) {
-  const options = { host, port, path, agent: false, signal: AbortSignal.timeout(10_000) }
-  const request = tls ? https.get({ ...options, ca: readFileSync(tls.ca) }) : http.get(options)
-  const [response] = await once(request, 'response')
-  return json(response)
 }
 
 async function startMemcached(count) {

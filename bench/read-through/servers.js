@@ -2,14 +2,13 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { startNodes } from '../nodes.js'
 import { hasLibrary } from '../peers/libraries.js'
 import { redisVersion, startRedis, startRedisPair } from '../peers/redis-cluster.js'
-import { startNodes } from '../peers/servers.js'
 import { clients } from './clients.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'ringhold-bench-'))
 process.on('exit', () => rmSync(folder, { recursive: true, force: true }))
-for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
 
 export const starts = {
   fleet: () => startNodes(3, { copies: 2, hasSecret: true, memory: '1GiB' }),
