@@ -20,7 +20,7 @@ import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
 import { Ringhold } from '@ringhold/sdk'
 import { allocatorEnv } from '#node/config/allocator.js'
-import { startNodes } from './nodes.js'
+import { startNodes, timeouts } from './nodes.js'
 import { killOnExit } from './peers/processes.js'
 
 const [entries = 1_000_000, valueBytes = 100] = process.argv.slice(2).map(Number)
@@ -35,8 +35,8 @@ const env = {
   RINGHOLD_CACHES: JSON.stringify(Object.fromEntries(names.map((name) => [name, { valueBytesMax }]))),
 }
 const tomorrow = Date.now() + 86_400_000
-/** How far an expiry time may move. It is measured with requests that wait in a queue on a busy fleet. */
-const driftMsMax = 2_000
+/** The duration of the longest call of this process so far. */
+let longestCallMs = 0
 
 function entryOf(index) {
   const random = createHash('shake128', { outputLength: valueBytes }).update(String(index)).digest()
@@ -55,7 +55,11 @@ function entryOf(index) {
 async function forEach(count, visit) {
   let next = 0
   const work = async () => {
-    while (next < count) await visit(next++)
+    while (next < count) {
+      const startedAt = performance.now()
+      await visit(next++)
+      longestCallMs = Math.max(longestCallMs, performance.now() - startedAt)
+    }
   }
   await Promise.all(Array.from({ length: Math.min(256, Math.ceil(8_000_000 / valueBytes)) }, work))
 }
@@ -63,55 +67,73 @@ async function forEach(count, visit) {
 async function withFleet(nodes, use) {
   const memory = `${64 + Math.ceil((3 * entries * (valueBytes + 150)) / nodes / 2 ** 20) + Math.ceil(valueBytes / 2 ** 15)}MiB`
   const fleet = await startNodes(nodes, { copies: 2, memory, env })
-  const client = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 60_000, valueBytesMax })
+  const client = await Ringhold.connect({ nodes: fleet.urls, ...timeouts, valueBytesMax })
   const caches = names.map((name) => client.cache(name))
   await use((index) => caches[index % names.length], fleet.urls[0])
   client.destroy()
   await fleet.stop()
 }
 
-/** Runs a command of the CLI, prints its resource usage, and returns its JSON output. */
+/** Runs a command of the CLI, prints its resource usage, and returns its duration in milliseconds. */
 async function measure(command, url) {
   const report = `process.on('exit', () => console.log(JSON.stringify(process.resourceUsage())))`
-  const words = ['--import', `data:text/javascript,${report}`, bin, command, file, '--json', '--seeds', url]
+  const words = [
+    '--import',
+    `data:text/javascript,${report}`,
+    bin,
+    command,
+    file,
+    '--json',
+    '--seeds',
+    url,
+    '--timeout',
+    '1m',
+  ]
   const startedAt = performance.now()
   const child = killOnExit(spawn(process.execPath, words, { stdio: ['ignore', 'pipe', 'inherit'] }))
   const [output, [code]] = await Promise.all([text(child.stdout), once(child, 'exit')])
   if (code !== 0) throw new Error(`ringhold ${command} exited with code ${code}: ${output}`)
   const [document, usage] = output.trim().split('\n').map(JSON.parse)
-  const wall = ((performance.now() - startedAt) / 1_000).toFixed(1)
+  const wallMs = performance.now() - startedAt
+  const wall = (wallMs / 1_000).toFixed(1)
   const cpu = ((usage.userCPUTime + usage.systemCPUTime) / 1e6).toFixed(1)
   console.log(`${command}: ${wall} s wall, ${cpu} s CPU, ${Math.round(usage.maxRSS / 1_024)} MiB peak RSS`)
   console.log(`  ${JSON.stringify(document)}`)
-  return document
+  return wallMs
 }
 
 const brief = Math.ceil(entries / 100)
 // The short-lived entries must outlast the backup, which takes longer with more data.
 const briefMs = 5_000 + entries / 50
 let expiredAt
+let backupMs
 await withFleet(3, async (cacheOf, url) => {
   await forEach(entries, (index) => cacheOf(index).importEntry(`key:${index}`, entryOf(index)))
   await forEach(brief, (index) => cacheOf(index).set(`brief:${index}`, 'code', { ttlMs: Math.ceil(briefMs) }))
   expiredAt = Date.now() + briefMs
-  await measure('backup', url)
+  backupMs = await measure('backup', url)
 })
 await withFleet(4, async (cacheOf, url) => {
   await sleep(Math.max(0, expiredAt - Date.now()))
-  await measure('restore', url)
-  let [different, returned, driftMs] = [0, 0, 0]
+  const restoreMs = await measure('restore', url)
+  let [different, returned, laterMs, earlierMs] = [0, 0, 0, 0]
   await forEach(entries, async (index) => {
     const found = await cacheOf(index).exportEntry(`key:${index}`)
     const wanted = entryOf(index)
-    const drift = Math.abs((found?.expiresAt ?? 0) - (wanted.expiresAt ?? 0))
     const comparable = found && { ...found, value: Buffer.from(found.value), expiresAt: wanted.expiresAt }
-    if (drift > driftMsMax || !isDeepStrictEqual(comparable, wanted)) different++
-    else driftMs = Math.max(driftMs, drift)
+    if (!isDeepStrictEqual(comparable, wanted)) return void different++
+    const driftMs = (found.expiresAt ?? 0) - (wanted.expiresAt ?? 0)
+    laterMs = Math.max(laterMs, driftMs)
+    earlierMs = Math.max(earlierMs, -driftMs)
   })
   await forEach(brief, async (index) => {
     if (await cacheOf(index).has(`brief:${index}`)) returned++
   })
   console.log(`${different} of ${entries} entries differ, and ${returned} of ${brief} expired entries returned`)
-  console.log(`expiry times moved by at most ${driftMs} ms`)
-  if (different + returned > 0) process.exitCode = 1
+  // Requests and replies carry a TTL. So a write moves an expiry later by at most its duration, and a read earlier.
+  // Each entry was written and read once by this process, and once by a command.
+  const [laterMsMax, earlierMsMax] = [restoreMs, backupMs].map((commandMs) => Math.ceil(commandMs + longestCallMs))
+  console.log(`expiry times moved up to ${laterMs} ms later (limit: ${laterMsMax} ms)`)
+  console.log(`expiry times moved up to ${earlierMs} ms earlier (limit: ${earlierMsMax} ms)`)
+  if (different + returned > 0 || laterMs > laterMsMax || earlierMs > earlierMsMax) process.exitCode = 1
 })

@@ -6,7 +6,7 @@ import { Ringhold } from '@ringhold/sdk'
 import { Redis } from 'ioredis'
 import { giveUp, optionsOf } from '../chaos/dist/options.js'
 import { median } from '../chaos/dist/soak/resources.js'
-import { startNodes } from './nodes.js'
+import { startNodes, timeouts } from './nodes.js'
 import { host } from './peers/processes.js'
 
 const usage = `npm run bench -- collections [OPTIONS]
@@ -61,7 +61,7 @@ const loads = {
 const caches = { default: { valueBytesMax: 8_388_608, groupByHashTag: true } }
 const fleet = await startNodes(3, { copies: 2, hasRedisPort: true, env: { RINGHOLD_CACHES: JSON.stringify(caches) } })
 const clients = Array.from({ length: clientCount }, () => new Redis({ host, port: fleet.redisPorts[0] }))
-const sdk = await Ringhold.connect({ nodes: [fleet.urls[0]] })
+const sdk = await Ringhold.connect({ nodes: [fleet.urls[0]], ...timeouts })
 
 const cells = []
 for (const size of sizes) for (const [name, load] of Object.entries(loads)) cells.push(await filled(name, load, size))

@@ -5,7 +5,7 @@
  *      npm run bench -- idle [keys per node] [commit or folder]      default: 1,000,000 keys, and no other build
  */
 import { pathToFileURL } from 'node:url'
-import { startNodes } from './nodes.js'
+import { startNodes, timeouts } from './nodes.js'
 import { atRest, atRestTableOf } from './peers/at-rest.js'
 import { buildOf, thisBuild } from './peers/builds.js'
 import { host } from './peers/processes.js'
@@ -18,7 +18,7 @@ const times = { settleMs: 40_000, runMs: 60_000 }
 
 async function fill(servers, build) {
   const { Ringhold } = await import(pathToFileURL(build.sdk))
-  const client = await Ringhold.connect({ nodes: [servers.urls[0]], timeoutMs: 60_000 })
+  const client = await Ringhold.connect({ nodes: [servers.urls[0]], ...timeouts })
   const cache = client.cache('default')
   const value = Buffer.alloc(100)
   let left = Math.ceil((Number(keysPerNode) * nodes) / copies)

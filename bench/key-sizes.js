@@ -1,21 +1,26 @@
 /**
  * Runs `ringhold keys --biggest 20 --by-prefix` on three nodes while another client reads 1,000 keys per second. Exits
- * with code 1 if an answer is wrong, a single command takes more than 10 s, or the reads' p99 reaches 50 ms.
+ * with code 1 if an answer is wrong, or if a single command is too slow or delays the reads in each of three tries.
+ * Each try has a control period, in which `ringhold get` runs instead, and whose figures raise the limits on a slow
+ * machine.
  *
  *      npm run bench -- sizes [keys] [prefixes]      default: 1,000,000 keys with 10 prefixes
  */
 import { execFile } from 'node:child_process'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual, promisify } from 'node:util'
 import { Ringhold } from '@ringhold/sdk'
 import { allocatorEnv } from '#node/config/allocator.js'
-import { startNodes } from './nodes.js'
+import { startNodes, timeouts } from './nodes.js'
 
 const [keys = 1_000_000, prefixes = 10] = process.argv.slice(2).map(Number)
 const bin = fileURLToPath(new URL('../cli/bin/ringhold.js', import.meta.url))
 /** The first keys have large values of distinct sizes, in descending order. */
 const largeKeys = 200
+/** A single command may reach each limit, or `controlFactor` times the control period's figure if that is more. */
+const limits = { seconds: 10, p99Ms: 50 }
+const controlFactor = 4
+const triesMax = 3
 
 const keyOf = (index) => `${index % prefixes}:${index}`
 const valueBytesOf = (index) => (index < largeKeys ? 20_000 - 40 * index : 50 + (index % 101))
@@ -53,7 +58,7 @@ function isCorrect(answer) {
   )
 }
 
-async function fill(cache) {
+async function fill() {
   let next = 0
   const work = async () => {
     for (let index = next++; index < keys; index = next++)
@@ -62,13 +67,13 @@ async function fill(cache) {
   await Promise.all(Array.from({ length: 512 }, work))
 }
 
-async function runCommand() {
-  const words = [bin, 'keys', '--biggest', '20', '--by-prefix', '--json', '--seeds', fleet.urls[0]]
-  return JSON.parse((await promisify(execFile)(process.execPath, words)).stdout)
+async function ringhold(...words) {
+  const flags = ['--json', '--seeds', fleet.urls[0], '--timeout', '1m']
+  return JSON.parse((await promisify(execFile)(process.execPath, [bin, ...words, ...flags])).stdout)
 }
 
-/** Runs commands concurrently. Each read is timed from when it was due, so that a stall counts for all that it delays. */
-async function measure(cache, commands) {
+/** Times a task. Each read is timed from when it was due, so that a stall counts for all that it delays. */
+async function measure(name, task) {
   const startedAt = performance.now()
   const reads = []
   const timer = setInterval(() => {
@@ -77,18 +82,45 @@ async function measure(cache, commands) {
       reads.push(cache.get(keyOf((reads.length * 7_919) % keys)).then(() => performance.now() - dueAt))
     }
   }, 1)
-  const running = commands === 0 ? sleep(2_000, []) : Promise.all(Array.from({ length: commands }, runCommand))
-  const answers = await running.finally(() => clearInterval(timer))
+  const result = await task().finally(() => clearInterval(timer))
   const seconds = (performance.now() - startedAt) / 1_000
   const p99Ms = Float64Array.from(await Promise.all(reads)).sort()[Math.floor(0.99 * reads.length)]
-  const wrong = answers.filter((answer) => !isCorrect(answer)).length
-  console.log(`${commands} at once: ${seconds.toFixed(1)} s, ${wrong} wrong, read p99 ${p99Ms.toFixed(1)} ms`)
-  if (wrong > 0 || (commands === 1 && (seconds > 10 || p99Ms >= 50))) process.exitCode = 1
+  console.log(`${name}: ${seconds.toFixed(1)} s, read p99 ${p99Ms.toFixed(1)} ms`)
+  return { result, seconds, p99Ms }
+}
+
+/** Runs scans concurrently, and checks their answers. */
+async function measureScans(count) {
+  const scan = () => ringhold('keys', '--biggest', '20', '--by-prefix')
+  const figures = await measure(`${count} at once`, () => Promise.all(Array.from({ length: count }, scan)))
+  if (!figures.result.every(isCorrect)) fail('an answer is wrong')
+  return figures
+}
+
+/** Returns the names of the figures in which a single scan exceeds its limit. */
+async function trySingleScan() {
+  const control = await measure('control', () => ringhold('get', keyOf(0)))
+  const figures = await measureScans(1)
+  const isExceeded = (name) => figures[name] > Math.max(limits[name], controlFactor * control[name])
+  return Object.keys(limits).filter(isExceeded)
+}
+
+function fail(reason) {
+  console.error(`WRONG: ${reason}`)
+  process.exitCode = 1
 }
 
 const memory = `${64 + Math.ceil(keys / 5_000)}MiB`
 const fleet = await startNodes(3, { copies: 2, memory, env: allocatorEnv })
-const client = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 60_000 })
-await fill(client.cache('default'))
-for (const commands of [0, 1, 1, 8]) await measure(client.cache('default'), commands)
+const client = await Ringhold.connect({ nodes: fleet.urls, ...timeouts })
+const cache = client.cache('default')
+await fill()
+// The first try also warms up the nodes, so a second one always runs.
+let exceeded = await trySingleScan()
+for (let tries = 1; tries < (exceeded.length > 0 ? triesMax : 2); tries++) {
+  const again = await trySingleScan()
+  exceeded = exceeded.filter((name) => again.includes(name))
+}
+for (const name of exceeded) fail(`${name} of a single command exceeded its limit in ${triesMax} tries`)
+await measureScans(8)
 process.exit()

@@ -22,6 +22,9 @@ import { host, Servers, start } from './peers/processes.js'
  * @property {Record<string, string>} [env]                  further variables of every node
  */
 
+/** Timeouts for the SDK that are long enough that no call fails on a slow machine. */
+export const timeouts = { timeoutMs: 60_000, connectTimeoutMs: 60_000 }
+
 // A signal would otherwise end this process without the `exit` event, on which its children are killed.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, () => process.exit(1))
 

@@ -15,7 +15,7 @@ import { giveUp, optionsOf } from '../chaos/dist/options.js'
 import { median } from '../chaos/dist/soak/resources.js'
 import { containerBytesFor } from '../services/cache-node/dist/memory/sizes.js'
 import { until } from '../test/support/dist/until.js'
-import { startNodes } from './nodes.js'
+import { startNodes, timeouts } from './nodes.js'
 import { cpuMsOf, host } from './peers/processes.js'
 import { redisVersion, startRedis } from './peers/redis-cluster.js'
 
@@ -87,7 +87,7 @@ async function measure(side) {
 }
 
 async function sdkSide({ urls, pids }) {
-  const connectAll = Array.from({ length: subscriberCount + 1 }, () => Ringhold.connect({ nodes: urls }))
+  const connectAll = Array.from({ length: subscriberCount + 1 }, () => Ringhold.connect({ nodes: urls, ...timeouts }))
   const [publisher, ...subscribers] = await Promise.all(connectAll)
   const side = { name: 'Ringhold, SDK', pids, delivered: 0, results: [], publish: () => publisher.publish('sdk', text) }
   for (const subscriber of subscribers) await subscriber.subscribe('sdk', () => side.delivered++)

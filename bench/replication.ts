@@ -10,13 +10,15 @@ import { runScenario, type Scenario } from '#chaos/scenario.js'
 import { checkFailures, keysOf, wait } from '#chaos/scenarios/steps.js'
 import { median } from '#chaos/soak/resources.js'
 import type { Stage } from '#chaos/stage.js'
-import { until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.js'
 
 const inFlight = 1_024
 const mebibyte = 1_048_576
 const valueBytes = 10_240
 /** The client load during rebalancing, in operations per second. */
 const foregroundPerSecond = 300
+/** A failed call fails the benchmark, so a slow machine must not cause one. */
+const timeouts = { timeoutMs: patienceMs, connectTimeoutMs: patienceMs }
 
 const cost: Scenario = {
   name: 'throughput',
@@ -38,7 +40,7 @@ const fill: Scenario = {
   async play(stage) {
     const bytes = (stage.isLong ? 1_024 : 64) * mebibyte
     const fleet = await stage.fleet({ size: 1, memory: stage.isLong ? '2GiB' : '256MiB' })
-    const client = await stage.client(fleet.urls, { timeoutMs: 10_000 })
+    const client = await stage.client(fleet.urls, timeouts)
     const value = new Uint8Array(valueBytes)
     const keys = keysOf(Math.floor(bytes / valueBytes))
     for (let at = 0; at < keys.length; at += 1_000) {
@@ -102,13 +104,10 @@ function latency(operations: readonly Operation[]): number {
 /** Measures one client's throughput in ops/s, with 80% reads and 100-byte values. */
 async function throughput(stage: Stage, copies: 1 | 2): Promise<number> {
   const fleet = await stage.fleet({ size: 5, copies })
-  const { sdk } = await stage.client(fleet.urls)
+  const { sdk } = await stage.client(fleet.urls, timeouts)
   const keys = keysOf(10_000)
   const value = new Uint8Array(100)
-  await sdk.setMany(
-    keys.map((key) => [key, value] as const),
-    { timeoutMs: 20_000 },
-  )
+  await sdk.setMany(keys.map((key) => [key, value] as const))
   let done = 0
   const errors = { failed: 0, wrong: 0 }
   let isOver = false

@@ -13,7 +13,7 @@ import { giveUp, optionsOf } from '../chaos/dist/options.js'
 import { median } from '../chaos/dist/soak/resources.js'
 import { freePorts } from '../test/support/dist/free-ports.js'
 import { until } from '../test/support/dist/until.js'
-import { startNodes } from './nodes.js'
+import { startNodes, timeouts } from './nodes.js'
 import { cpuMsOf, host, isInstalled, start } from './peers/processes.js'
 
 const keyCount = 10_000
@@ -222,7 +222,7 @@ async function startFleet(name, size) {
 
 /** Connects the SDK to the node that the fleet's Redis client uses. It has a cache of its own, for its value format. */
 async function withSdk({ url, pids }) {
-  const client = (await Ringhold.connect({ nodes: [url], routing: 'forwarded' })).cache('sdk')
+  const client = (await Ringhold.connect({ nodes: [url], routing: 'forwarded', ...timeouts })).cache('sdk')
   for (let at = 0; at < keyCount; at += ioredisConcurrency)
     await Promise.all(keys.slice(at, at + ioredisConcurrency).map((key) => client.set(key, value)))
   return { name: 'the same nodes, with the SDK', client, pids }
@@ -230,7 +230,7 @@ async function withSdk({ url, pids }) {
 
 /** Returns an unused key of which the node is neither coordinator nor replica, or undefined if it owns every key. */
 async function keyNotOwnedBy(name, url) {
-  const client = await Ringhold.connect({ nodes: [url] })
+  const client = await Ringhold.connect({ nodes: [url], ...timeouts })
   const { ring } = client
   await client.close()
   return keys.map((_, at) => `counter:${at}`).find((key) => !ring.owners(ring.token(key)).includes(name))

@@ -24,6 +24,8 @@ const rounds = Number(values.rounds)
 const perProcess = 2_500
 /** Maximum node memory per connection, including V8's buffers. */
 const bytesPerConnectionMax = 65_536
+/** Minimum number of connections for that check. With fewer, the code that V8 compiles meanwhile outweighs them. */
+const connectionsToJudge = 3_000
 /**
  * Minimum number of rounds for the memory growth check. Garbage collection makes memory rise and fall every 50 rounds
  * or so.
@@ -64,20 +66,22 @@ for (let round = 0; round < rounds; round++) {
 const { streams } = await stats()
 expect(streams === connections, `the node counts ${streams} streams`)
 const each = (Math.max(...memory) - before) / connections
-expect(each < bytesPerConnectionMax, `the node used ${Math.round(each)} bytes per connection`)
+if (connections >= connectionsToJudge)
+  expect(each < bytesPerConnectionMax, `the node used ${Math.round(each)} bytes per connection`)
 const quarter = rounds >> 2
 const growth = Math.min(...memory.slice(-quarter)) - Math.min(...memory.slice(-2 * quarter, -quarter))
 if (rounds >= roundsToJudge) expect(growth < growthBytesMax, `the node grew by ${growth} bytes`)
 for (const child of children) child.send('close')
-await until(async () => (await stats()).streams === 0, 'the node has released all connections', {
-  withinMs: 20_000,
-}).catch((error) => wrong.push(error.message))
+await until(async () => (await stats()).streams === 0, 'the node has released all connections').catch((error) =>
+  wrong.push(error.message),
+)
 await Promise.all(children.map((child) => child.exitCode ?? once(child, 'exit')))
 
 console.log(
   [
     `${opened} connections opened in ${Math.round(openedMs)} ms; ${rounds} rounds of a write and a read on each, all at once:`,
     `the slowest round took ${Math.round(slowestMs)} ms; the node used ${Math.round(each)} bytes per connection`,
+    ...(connections < connectionsToJudge ? [`memory is checked only from ${connectionsToJudge} connections`] : []),
     ...wrong.map((what) => `WRONG: ${what}`),
   ].join('\n'),
 )

@@ -1,5 +1,6 @@
-/** Checks that each benchmark runs to completion. Its figures are not checked, because they need an idle machine. */
-import { execFile } from 'node:child_process'
+/** Checks that each benchmark runs to completion. No check here or in a benchmark needs an idle machine. */
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -121,12 +122,29 @@ test("npm run bench --against runs the other build's SDK and nodes at every secu
 test('npm run bench counts at least three messages for a single replicated write', { timeout }, async (t) => {
   const json = join(t.testdir(), 'results.json')
   const words = ['--parts', 'counts', '--servers', '3', '--scenario', 'writes, 1 in', '--seconds', '0.05']
-  // A round this short occasionally reports a negative allocation, so the test judges the median of several.
-  await run('env', [...plainNode, 'bench/main.js', ...words, '--rounds', '9', '--json', json], { cwd: root })
+  await run('env', [...plainNode, 'bench/main.js', ...words, '--rounds', '1', '--json', json], { cwd: root })
   const [{ messages, readsAndWrites, heapBytes }] = JSON.parse(readFileSync(json, 'utf8')).counts
   t.ok(messages >= 3, 'the record, its acknowledgement and the reply')
   t.ok(readsAndWrites >= 6, 'the nodes also read three messages')
-  t.ok(heapBytes > 0)
+  t.ok(Number.isFinite(heapBytes), 'the heap bytes are reported')
+})
+
+test('the probe of the counts includes the heap bytes that were already collected', { timeout }, async (t) => {
+  // After each report, the process allocates 400 MB of garbage, which is far more than its heap ever holds.
+  const program = `process.on('message', () => {
+    for (let count = 0; count < 50_000; count++) globalThis.last = new Array(1_000).fill(0.5)
+  }).send('ready')`
+  const probe = pathToFileURL(join(root, 'bench/peers/counts-probe.js')).href
+  const child = spawn('env', [...plainNode, '--import', probe, '--eval', program], { stdio: ['ignore', 2, 2, 'ipc'] })
+  t.teardown(() => child.kill())
+  const heapBytes = async (): Promise<number> => {
+    child.send('report')
+    return (await once(child, 'message'))[0].heapBytes
+  }
+  await once(child, 'message')
+  const before = await heapBytes()
+  const counted = (await heapBytes()) - before
+  t.ok(counted > 200_000_000, `${counted} bytes`)
 })
 
 test('the fixed-rate load keeps starting calls while earlier calls are stalled', { timeout }, async (t) => {

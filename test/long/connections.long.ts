@@ -18,4 +18,5 @@ test('with thousands of connections from several processes, none is refused, dro
   const code = await new Promise((resolve) => run.once('close', resolve))
   t.equal(code, 0, said)
   t.match(said, /^3000 connections opened/)
+  t.notMatch(said, /memory is checked only from/, 'the memory per connection was checked')
 })
