@@ -24,6 +24,7 @@ export const clients = {
     servers: 'fleet',
     connect: ({ ports, nearBytes }) => ringhold(ports, { bytesMax: nearBytes, ttlMs: 0 }),
   },
+  'ringhold-one-copy': { servers: 'unreplicated', connect: ({ ports }) => ringhold(ports) },
   'node-redis-cluster': { servers: 'cluster', needs: 'redis', connect: nodeRedisCluster },
   'ioredis-cluster': { servers: 'cluster', needs: 'ioredis', connect: ({ ports }) => ioredis(ports, true) },
   'node-redis': { servers: 'pair', needs: 'redis', connect: ({ ports }) => nodeRedis(ports) },

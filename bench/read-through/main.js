@@ -1,7 +1,6 @@
 /**
  * `npm run bench -- read-through` measures what most applications do with a cache: several processes read objects
- * through it, query a database on a miss, and now and then invalidate an object. Each client has servers of its own,
- * which keep two copies.
+ * through it, query a database on a miss, and now and then invalidate an object. Each client has servers of its own.
  */
 import { fork } from 'node:child_process'
 import { killOnExit, replyOf } from '../peers/processes.js'

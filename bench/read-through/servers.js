@@ -1,4 +1,4 @@
-/** Starts the servers of the clients in clients.js. Each kind keeps two copies. */
+/** Starts the servers of the clients in clients.js. Each kind but `unreplicated` keeps two copies. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -11,9 +11,14 @@ const folder = mkdtempSync(join(tmpdir(), 'ringhold-bench-'))
 process.on('exit', () => rmSync(folder, { recursive: true, force: true }))
 
 export const starts = {
-  fleet: () => startNodes(3, { copies: 2, hasSecret: true, memory: '1GiB' }),
+  fleet: () => startFleet(2),
+  unreplicated: () => startFleet(1),
   cluster: () => startRedis(3, { copies: 2, folder }),
   pair: () => startRedisPair(folder),
+}
+
+function startFleet(copies) {
+  return startNodes(3, { copies, hasSecret: true, memory: '1GiB' })
 }
 
 /** Returns whether a client's servers and library are installed, and prints the reason if not. */

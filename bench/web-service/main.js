@@ -29,6 +29,9 @@ const allPages = {
   misses: { title: 'small values, 10 % misses', newTeasers: 0.13, settingsBytes: 500, productBytes: 500 },
 }
 
+/** The client with which Ringhold's clients are compared. */
+const baseline = 'node-redis-cluster'
+
 const { pages, ...options } = readOptions()
 const [ownCore, ...otherCores] = allowedCores()
 const canPin = otherCores.length > 0 && isInstalled('taskset')
@@ -48,10 +51,11 @@ for (const page in pages) {
   for (let round = 0; round < options.rounds; round++)
     for (const side of round % 2 === 0 ? sides : sides.toReversed())
       side.results.push(await measure(side, page, options.seconds))
-  const titles = [pages[page].title, 'pages/s', 'application µs', 'server µs']
+  const titles = [pages[page].title, 'pages/s', 'application µs', 'server µs', `to ${baseline}`]
   console.log(`\n${aligned([titles, ...sides.map((side) => rowOf(side, page))])}`)
 }
 console.log('\nRates and CPU times per page are medians of the rounds.')
+console.log('A ratio compares the rates of the same round. It is the median of the rounds, with their range.')
 process.exit()
 
 function readOptions() {
@@ -102,8 +106,22 @@ async function measure({ servers, application, port }, page, seconds) {
   }
 }
 
-function rowOf({ client, results }, page) {
-  const rounds = results.filter((each) => each.page === page)
+function rowOf(side, page) {
+  const rounds = roundsOf(side, page)
   const medians = ['perSecond', 'applicationUs', 'serverUs'].map((name) => median(rounds.map((each) => each[name])))
-  return [client, ...medians.map((number) => Math.round(number).toLocaleString('en'))]
+  return [side.client, ...medians.map((number) => Math.round(number).toLocaleString('en')), ratioOf(side, page)]
+}
+
+/** Formats the ratio of a Ringhold client's rate to the baseline's. It is empty for others, and without the baseline. */
+function ratioOf(side, page) {
+  const other = sides.find(({ client }) => client === baseline)
+  if (other === undefined || !side.client.startsWith('ringhold')) return ''
+  const others = roundsOf(other, page)
+  const ratios = roundsOf(side, page).map(({ perSecond }, round) => perSecond / others[round].perSecond)
+  const [middle, least, most] = [median(ratios), Math.min(...ratios), Math.max(...ratios)].map((r) => r.toFixed(2))
+  return `${middle} × (${least} to ${most})`
+}
+
+function roundsOf({ results }, page) {
+  return results.filter((each) => each.page === page)
 }

@@ -26,7 +26,6 @@ const benchmarks = {
   scripts: [],
   sizes: ['5000'],
   store: ['--quick', '--only=memory,flood'],
-  'web-service': ['--rounds', '1', '--seconds', '0.05', '--warm-up', '0.05'],
 }
 
 for (const [name, words] of Object.entries(benchmarks)) {
@@ -45,6 +44,13 @@ test('npm run bench -- read-through replays a trace, and counts one query for ea
   const { stdout } = await run('env', [...plainNode, 'bench/main.js', ...words], { cwd: root })
   for (const client of ['ringhold', 'ringhold-near', 'node-redis', 'node-redis-cluster', 'node-redis-csc'])
     t.match(stdout, new RegExp(`^${client}( +[\\d,]+){5} +2$`, 'm'))
+})
+
+test("npm run bench -- web-service compares each of Ringhold's clients with node-redis", { timeout }, async (t) => {
+  const words = ['web-service', '--rounds', '1', '--seconds', '0.05', '--warm-up', '0.05']
+  const { stdout } = await run('env', [...plainNode, 'bench/main.js', ...words], { cwd: root })
+  for (const client of ['ringhold', 'ringhold-checked', 'ringhold-one-copy', 'ringhold-near'])
+    t.match(stdout, new RegExp(`^${client}( +[\\d,]+){3} +[\\d.]+ × \\([\\d.]+ to [\\d.]+\\)$`, 'm'))
 })
 
 interface Compared {
