@@ -93,7 +93,10 @@ async function measure(command, url) {
   const child = killOnExit(spawn(process.execPath, words, { stdio: ['ignore', 'pipe', 'inherit'] }))
   const [output, [code]] = await Promise.all([text(child.stdout), once(child, 'exit')])
   if (code !== 0) throw new Error(`ringhold ${command} exited with code ${code}: ${output}`)
-  const [document, usage] = output.trim().split('\n').map(JSON.parse)
+  const [document, usage] = output
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line))
   const wallMs = performance.now() - startedAt
   const wall = (wallMs / 1_000).toFixed(1)
   const cpu = ((usage.userCPUTime + usage.systemCPUTime) / 1e6).toFixed(1)

@@ -101,7 +101,8 @@ async function filled(name, load, size) {
   const step = load.isGroup ? 256 : 8_192
   for (let from = 0; from < size; from += step) {
     const names = Array.from({ length: Math.min(step, size - from) }, (_, at) => textOf(from + at))
-    await clients[0].call(...load.fill(key, names))
+    const [command, ...words] = load.fill(key, names)
+    await clients[0].call(command, ...words)
   }
   return { name, load, size, key, calls: clients.map(() => 0), results: [] }
 }

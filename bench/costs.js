@@ -16,7 +16,7 @@ import {
   writeCommand,
   writeHello,
 } from '@ringhold/sdk/protocol'
-import { startNodes } from './nodes.js'
+import { getJson, startNodes } from './nodes.js'
 import { buildOf, thisBuild } from './peers/builds.js'
 import { probe, totalsOf } from './peers/counts.js'
 import { host } from './peers/processes.js'
@@ -107,7 +107,7 @@ async function round(nodes, client, scenario, keys) {
 async function measure(rows, build) {
   const nodes = await startNodes(2, { copies: 2, build, probe })
   const client = await Client.connect(nodes.ports[0])
-  const topology = await (await fetch(`http://${host}:${nodes.ports[0]}/v1/topology`)).json()
+  const topology = await getJson(nodes.ports[0], '/v1/topology')
   const ring = ringOf(topology)
   const all = Array.from({ length: 1_000 }, (_, at) => `key:${1_000 + at}`)
   const isForeign = (key) => ring.coordinator(ring.token(key)) !== topology.node

@@ -5,10 +5,9 @@
  *      npm run bench -- idle [keys per node] [commit or folder]      default: 1,000,000 keys, and no other build
  */
 import { pathToFileURL } from 'node:url'
-import { startNodes, timeouts } from './nodes.js'
+import { getJson, startNodes, timeouts } from './nodes.js'
 import { atRest, atRestTableOf } from './peers/at-rest.js'
 import { buildOf, thisBuild } from './peers/builds.js'
-import { host } from './peers/processes.js'
 
 const [keysPerNode = 1_000_000, ...others] = process.argv.slice(2)
 const nodes = 3
@@ -17,7 +16,7 @@ const copies = 2
 const times = { settleMs: 40_000, runMs: 60_000 }
 
 async function fill(servers, build) {
-  const { Ringhold } = await import(pathToFileURL(build.sdk))
+  const { Ringhold } = await import(pathToFileURL(build.sdk).href)
   const client = await Ringhold.connect({ nodes: [servers.urls[0]], ...timeouts })
   const cache = client.cache('default')
   const value = Buffer.alloc(100)
@@ -29,7 +28,7 @@ async function fill(servers, build) {
 }
 
 async function entriesOf(port) {
-  const { copies } = await (await fetch(`http://${host}:${port}/v1/stats`)).json()
+  const { copies } = await getJson(port, '/v1/stats')
   return copies.entries.coordinated + copies.entries.replicas
 }
 

@@ -57,7 +57,7 @@ function run(name, options) {
     stdio: 'inherit',
   })
   // The benchmark stops its own servers, so it must receive the signal, and this process must wait for it.
-  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => child.kill(signal))
+  for (const signal of /** @type {const} */ (['SIGINT', 'SIGTERM'])) process.on(signal, () => child.kill(signal))
   child.on('exit', (code, signal) => {
     process.exitCode = code ?? 128 + constants.signals[signal]
   })

@@ -69,8 +69,12 @@ export async function startNodes(size, options = {}) {
   return Object.assign(nodes, { names, urls, redisPorts })
 }
 
-/** @returns {Promise<any>} */
-async function getJson(port, path, tls) {
+/**
+ * Requests a JSON document from a node.
+ *
+ * @returns {Promise<any>}
+ */
+export async function getJson(port, path, tls) {
   const options = { host, port, path, agent: false, signal: AbortSignal.timeout(10_000) }
   const request = tls ? https.get({ ...options, ca: readFileSync(tls.ca) }) : http.get(options)
   const [response] = await once(request, 'response')

@@ -78,7 +78,7 @@ async function measure(side) {
   let published = 0
   side.delivered = 0
   const work = async () => {
-    for (; performance.now() - startedAt < 1_000 * options.seconds; published++) await side.publish()
+    for (; performance.now() - startedAt < 1_000 * Number(options.seconds); published++) await side.publish()
   }
   await Promise.all(Array.from({ length: Number(options.concurrency) }, work))
   await until(() => side.delivered === published * subscriberCount, `${side.name} delivers all`, { everyMs: 1 })
@@ -131,9 +131,9 @@ async function fanOut() {
     for (let left = 32; left > 0; left--) await publish('busy', 'y'.repeat(65_536))
     await until(() => !readers.some(isBehind), 'every reader has every message')
   }
-  const peakBytes = 1_024 * /VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${fleet.pids[0]}/status`, 'utf8'))[1]
+  const peakBytes = 1_024 * Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${fleet.pids[0]}/status`, 'utf8'))[1])
   const boundBytes = containerBytesFor(memoryBytes, count) - memoryBytes
-  const [, open] = await publisher.pubsub('NUMSUB', 'all')
+  const open = Number((await publisher.pubsub('NUMSUB', 'all'))[1])
   console.log(
     `fan-out: ${readers.length} readers got every message, and ${count - open} of ${stalledCount} others were closed`,
   )

@@ -32,6 +32,7 @@ async function loadProgram() {
   let program
   Command.prototype.parseAsync = async function () {
     program = this
+    return this
   }
   try {
     await run([], process, {})

@@ -28,7 +28,7 @@ async function convert() {
   await bundleSdk(sdk)
   const { build } = await import('esbuild')
   for (const made of [folder, join(dist, 'types')]) rmSync(made, { recursive: true, force: true })
-  const files = readdirSync(dist, { recursive: true })
+  const files = readdirSync(dist, { recursive: true, encoding: 'utf8' })
   await build({
     entryPoints: files.filter((file) => file.endsWith('.js')).map((file) => join(dist, file)),
     outdir: folder,

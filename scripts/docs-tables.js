@@ -27,7 +27,9 @@ function updateTable(page, name, table) {
 }
 
 function configTable() {
-  const rows = Object.entries(variables.properties).map(([name, { description, default: value }]) => {
+  /** @type {Record<string, any>} TypeBox leaves a schema's description and default out of its type. */
+  const schemas = variables.properties
+  const rows = Object.entries(schemas).map(([name, { description, default: value }]) => {
     const [, text, inText] = /^(.*?)(?: \(default: (.*)\))?$/.exec(description)
     const fallback = inText ?? (value === '' ? 'empty' : `\`${value}\``)
     return [`\`${name}\``, text, fallback]

@@ -39,7 +39,7 @@ const keys = [
   ...Array.from({ length: 20 }, (_, index) => `key:${index * index * 7919}`),
 ]
 
-const named = (count, more = () => ({})) =>
+const named = (count, more = (_index) => ({})) =>
   Array.from({ length: count }, (_, index) => ({ name: `node-${index + 1}`, ...more(index) }))
 
 const rings = [

@@ -91,7 +91,7 @@ async function describe() {
     },
   })
   for (const { method, url, schema } of facts.routes) {
-    app.route({ method, url, schema: requestSchemaOf({ method, url, schema }, facts), handler: () => {} })
+    app.route({ method, url, schema: requestSchemaOf({ url, schema }, facts), handler: () => {} })
   }
   await app.ready()
   const document = app.swagger()
@@ -142,7 +142,7 @@ async function factsOfNode() {
 }
 
 /** Returns the schema of the HEAD route that Fastify derives from a GET route. */
-function headOf({ operationId, summary, replies = {}, ...schema }) {
+function headOf({ operationId, summary, replies = /** @type {Record<number, object>} */ ({}), ...schema }) {
   // Only a GET can upgrade a connection.
   const { 101: _upgrade, ...others } = replies
   return {
@@ -258,7 +258,7 @@ function operationOf(method, path, { summary, description = '', parameters = [],
       [description, valuesOf(schema)].filter(Boolean).join(' '),
     ])
   const replies = Object.entries(responses)
-    .filter(([status]) => status < 400 || ['404', '409', '412', '426'].includes(status))
+    .filter(([status]) => Number(status) < 400 || ['404', '409', '412', '426'].includes(status))
     .map(([status, { description, headers, content = {} }]) => {
       const names = Object.keys(headers).filter((name) => name !== 'cache-control' && name !== 'ringhold-warning')
       return [status, Object.keys(content).join(', '), names.join(', '), description]

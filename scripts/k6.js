@@ -65,6 +65,7 @@ function pathOf(relative) {
   return fileURLToPath(new URL(relative, import.meta.url))
 }
 
+/** @returns {never} */
 function giveUp(message) {
   console.error(`k6: ${message}`)
   process.exit(usageExitCode)

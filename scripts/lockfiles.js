@@ -24,12 +24,12 @@ import { newestHelmVersion, newestNodeVersion, pinsFile } from './program-versio
 /** The fields of a locked package that can name a host. npm needs none of them to install it. */
 const addressFields = ['resolved', 'funding', 'deprecated']
 const jobs = [
-  ...Object.keys(npmProjects).map((name) => [name, lockNpm]),
-  ...Object.keys(pipProjects).map((name) => [name, lockPip]),
-  ['programs', lockPrograms],
+  ...Object.keys(npmProjects).map((name) => ({ name, lock: lockNpm })),
+  ...Object.keys(pipProjects).map((name) => ({ name, lock: lockPip })),
+  { name: 'programs', lock: lockPrograms },
 ]
 
-const names = [...new Set(jobs.map(([name]) => name))]
+const names = [...new Set(jobs.map(({ name }) => name))]
 const chosen = process.argv.length > 2 ? process.argv.slice(2) : names
 const unknown = chosen.find((name) => !names.includes(name))
 if (unknown !== undefined) {
@@ -37,7 +37,7 @@ if (unknown !== undefined) {
   process.exit(2)
 }
 
-for (const [name, lock] of jobs.filter(([name]) => chosen.includes(name))) {
+for (const { name, lock } of jobs.filter(({ name }) => chosen.includes(name))) {
   const folder = mkdtempSync(join(tmpdir(), 'ringhold-lockfile-'))
   try {
     lock(name, folder)

@@ -54,7 +54,7 @@ function untilReady() {
     fleet.stdout.setEncoding('utf8').on('data', (text) => {
       process.stdout.write(text)
       output += text
-      if (output.includes('Press Ctrl-C')) resolve()
+      if (output.includes('Press Ctrl-C')) resolve(undefined)
     })
     ended.then(() => reject(new Error('npm start ended before the fleet was ready')), reject)
   })
@@ -69,7 +69,7 @@ function stopFleet() {
 
 function exampleIn(language) {
   const [, code] = new RegExp(`<!-- runs as printed -->\n\`\`\`${language}\n(.*?)\`\`\``, 's').exec(readme)
-  return code.replace(/(?<=127\.0\.0\.1:)\d+/g, (printed) => Number(printed) - defaultPort + port)
+  return code.replace(/(?<=127\.0\.0\.1:)\d+/g, (printed) => String(Number(printed) - defaultPort + port))
 }
 
 /** Runs commands and returns their stdout. They go to stdin, which the quoting rules of Windows do not touch. */

@@ -28,6 +28,7 @@ class Client {
   #round = 0
   #head = ''
   #reader = new FrameReader({ frameBytesMax: 1e6, fault: 'RINGHOLD_BAD_REPLY' })
+  /** @type {(isRight: boolean) => void} */
   #settle = () => {}
 
   constructor(name) {

@@ -12,7 +12,7 @@ import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { optionsOf } from '../../chaos/dist/options.js'
 import { until } from '../../test/support/dist/until.js'
-import { startNodes } from '../nodes.js'
+import { getJson, startNodes } from '../nodes.js'
 import { killOnExit } from '../peers/processes.js'
 
 const values = optionsOf('npm run bench -- connections [--connections <number>] [--rounds <number>]', {
@@ -36,7 +36,7 @@ const growthBytesMax = 33_554_432
 const nodes = await startNodes(1)
 const [port] = nodes.ports
 const children = []
-const stats = () => fetch(`${nodes.urls[0]}/v1/stats`).then((reply) => reply.json())
+const stats = () => getJson(port, '/v1/stats')
 const wrong = []
 const expect = (isSo, what) => isSo || wrong.push(what)
 

@@ -63,11 +63,11 @@ async function run({ name, nodes: count, loads, afterwards = {} }, memory) {
   const { nodes, settings } = await startFleet({ count, memory, hasTls: values.tls, folder })
   const fillBytes = (1.2 * memoryBytes * count) / Math.min(2, count)
   const filler = await prepared({ ...settings, name: 'fill', batch: 'fill', clients: 1, fillBytes })
-  const full = nodes.children.map(peakBytesOf)
+  const full = nodes.pids.map(peakBytesOf)
   for (const each of [loads, afterwards]) await runTogether(each, { ...settings, memoryMiB: memoryBytes / mebibyte })
-  for (const [index, child] of nodes.children.entries()) {
+  for (const [index, pid] of nodes.pids.entries()) {
     const connections = Object.values(loads).reduce((sum, load) => sum + connectionsOf(load, index), 0)
-    const [peak, bound] = [peakBytesOf(child), containerBytesFor(memoryBytes, connections, values.tls)]
+    const [peak, bound] = [peakBytesOf(pid), containerBytesFor(memoryBytes, connections, values.tls)]
     const verdict = peak === undefined ? ' EXITED' : peak > bound ? ' EXCEEDED' : ''
     isWrong ||= verdict !== ''
     console.log(
@@ -116,7 +116,7 @@ async function ask(child, message) {
 }
 
 /** Returns the peak resident set size of a process in bytes, or undefined if it has exited. */
-function peakBytesOf({ pid }) {
+function peakBytesOf(pid) {
   try {
     return Number(/VmHWM:\s*(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))[1]) * 1_024
   } catch {

@@ -60,6 +60,7 @@ async function pauseLastNode({ pids, urls, tls }) {
   const signal = (name) => process.kill(pids.at(-1), name)
   const dispatcher = new Agent({ connect: tls })
   const isListedAs = (status) => async () => {
+    /** @type {any} */
     const { members } = await (await request(`${urls[0]}/v1/topology`, { dispatcher })).body.json()
     return members.some((member) => member.name === `node-${pids.length}` && member.status === status)
   }

@@ -83,7 +83,8 @@ export const workloads = {
     prepare: ({ number, send }) => number === 0 && send(times(10, listedKeys)),
     async round({ number, send, expect }, round) {
       const [, listing] = await send([listedKeys((number + 4 * round) % 10), ['KEYS', 'listed:*']])
-      for (const key of itemsOf(listing)) expect(key.length === 201 && key.startsWith('$listed:'), key)
+      for (const key of itemsOf(listing))
+        expect(typeof key === 'string' && key.length === 201 && key.startsWith('$listed:'), key)
     },
   },
   runaway: {

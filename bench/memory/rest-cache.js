@@ -6,7 +6,7 @@ import https from 'node:https'
 export function restCache([url], tls) {
   const { Agent, request } = tls === undefined ? http : https
   const agent = new Agent({ keepAlive: true, ...tls })
-  const ask = (method, key, { headers, body } = {}) =>
+  const ask = (method, key, { headers = {}, body = undefined } = {}) =>
     new Promise((resolve, reject) => {
       const target = `${url}/v1/caches/default/keys/${encodeURIComponent(key)}`
       const sent = request(target, { agent, method, headers }, (reply) => {
@@ -19,7 +19,7 @@ export function restCache([url], tls) {
       sent.end(body)
     })
   return {
-    async set(key, body, { ttlMs } = {}) {
+    async set(key, body, { ttlMs = undefined } = {}) {
       const headers = ttlMs === undefined ? {} : { 'ttl-ms': String(ttlMs) }
       expect(await ask('PUT', key, { headers, body }), [201, 204])
     },

@@ -33,8 +33,9 @@ const rows = JSON.stringify(Array.from({ length: 50 }, (_, id) => ({ id, title: 
 let fetches = 0
 const content = createServer((_, response) => response.end(rows, () => fetches++))
 await once(content.listen(0, host), 'listening')
+const { port } = /** @type {import('node:net').AddressInfo} */ (content.address())
 const next = join(folder, 'node_modules/next/dist/bin/next')
-const env = { ...process.env, NEXT_TELEMETRY_DISABLED: '1', CONTENT: `http://${host}:${content.address().port}` }
+const env = { ...process.env, NEXT_TELEMETRY_DISABLED: '1', CONTENT: `http://${host}:${port}` }
 await build()
 const fleet = await startNodes(3, { copies: 2, memory: '1GiB' })
 const sides = [await start('ringhold'), await start('Next.js')]

@@ -1,6 +1,8 @@
 /**
  * The child process for one benchmarked client. It runs the scenarios that the parent sends and replies with the
  * measurements.
+ *
+ * @typedef {import('./scenarios.js').Scenario & { runMs: number }} Run
  */
 import { readFileSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
@@ -17,10 +19,10 @@ const keysByPrefix = new Map()
 let operations
 
 process.on('disconnect', () => process.exit())
-process.on('message', async (scenario) => process.send(await run(scenario)))
+process.on('message', async (/** @type {Run} */ scenario) => process.send(await run(scenario)))
 process.send('ready')
 
-/** @param {import('./scenarios.js').Scenario & { runMs: number }} scenario */
+/** @param {Run} scenario */
 async function run(scenario) {
   const { keysPerCall, operation, rate } = scenario
   const call = await (operation === undefined ? readOrWriteOf : operationOf)(scenario)
@@ -41,7 +43,11 @@ async function run(scenario) {
   }
 }
 
-/** Returns a function that makes the scenario's next read or write. */
+/**
+ * Returns a function that makes the scenario's next read or write.
+ *
+ * @param {Run} scenario
+ */
 async function readOrWriteOf({ valueType, keyCount, valueBytes, hasRows, keysPerCall, writeShare }) {
   const { get, set, getMany } = client[valueType]
   const value = (hasRows ? rowsOf : sampleValues[valueType])(valueBytes)
@@ -56,7 +62,11 @@ async function readOrWriteOf({ valueType, keyCount, valueBytes, hasRows, keysPer
   }
 }
 
-/** Returns a function that runs the scenario's operation on a random key. At first, it creates all keys and fields. */
+/**
+ * Returns a function that runs the scenario's operation on a random key. At first, it creates all keys and fields.
+ *
+ * @param {Run} scenario
+ */
 async function operationOf({ operation, keyCount }) {
   operations ??= await client.operations()
   const { [operation]: operate, countOf } = operations

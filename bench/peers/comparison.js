@@ -40,7 +40,7 @@ export async function compare({ copies, isSecurity, measuresIdle, entrants, scen
     console.log(atRestTableOf(resting))
     return { title, copies, isSecurity, scenarios, summary, ratios, results, resting }
   } finally {
-    for (const client of await Promise.allSettled(clients)) await client.value?.stop()
+    for (const client of await Promise.allSettled(clients)) if (client.status === 'fulfilled') await client.value.stop()
     await Promise.all([...servers.values()].map((server) => server.stop()))
   }
 }

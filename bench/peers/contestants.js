@@ -32,7 +32,7 @@ const timeoutMs = 30_000
 const policy = { limit: 10_000, periodMs: 30 * 86_400_000 }
 
 async function ringhold({ ports, tls, sdk }, options) {
-  const { Ringhold } = await import(pathToFileURL(sdk))
+  const { Ringhold } = await import(pathToFileURL(sdk).href)
   const nodes = ports.map((port) => `${tls ? 'https' : 'http'}://${host}:${port}`)
   const cache = await Ringhold.connect({ nodes, timeoutMs, connectTimeoutMs: timeoutMs, ...(tls && { tls }) })
   const calls = {
@@ -51,7 +51,12 @@ async function ringhold({ ports, tls, sdk }, options) {
   return { json: calls, text: calls, bytes: calls, operations }
 }
 
-/** With `waits`, each write waits for one replica (`WAIT 1`), which matches Ringhold's default guarantee. */
+/**
+ * With `waits`, each write waits for one replica (`WAIT 1`), which matches Ringhold's default guarantee.
+ *
+ * @param {Target} target
+ * @param {{ waits?: boolean, enableAutoPipelining?: boolean }} options
+ */
 async function ioredis({ ports, tls }, { waits = false, ...options } = {}) {
   const { Cluster } = await library('ioredis')
   const cluster = new Cluster(
@@ -130,7 +135,7 @@ async function bare({ ports }) {
 }
 
 /** Builds a `Client` from a library that stores only strings and bytes, and reads one key per call. */
-function clientOf({ getText, getBytes, set }) {
+function clientOf({ getText, getBytes = undefined, set }) {
   const callsOf = (get, set) => ({ get, set, getMany: (keys) => Promise.all(keys.map((key) => get(key))) })
   return {
     json: callsOf(
@@ -146,7 +151,7 @@ function clientOf({ getText, getBytes, set }) {
  * @typedef {object} Contestant
  * @property {string} name
  * @property {'ringhold' | 'redis' | 'memcached' | 'bare'} server   'bare' is an upper bound, not a competitor
- * @property {readonly (1 | 2)[]} copies       the replication factors at which the client is measured
+ * @property {readonly number[]} copies       the replication factors at which the client is measured
  * @property {boolean} [isForAcks]             a variant that only differs in when a write is acknowledged
  * @property {boolean} [lacksBytes]            the client cannot store bytes
  * @property {readonly string[]} [operations]  the `Operations` at which the client is measured

@@ -19,7 +19,12 @@ export function countedScenariosOf(options) {
   return scenariosOf(options).filter(({ name, parts }) => parts.includes('counts') && options.matches(name))
 }
 
-/** Returns the median counts per operation, for each build and scenario. */
+/**
+ * Returns the median counts per operation, for each build and scenario.
+ *
+ * @param {import('./scenarios.js').Scenario[]} scenarios
+ * @param {import('./options.js').Options} options
+ */
 export async function countsOf(scenarios, { serversEach, replicationFactors: [copies], against, pace }) {
   const rows = []
   for (const build of against === undefined ? [thisBuild] : [thisBuild, against]) {

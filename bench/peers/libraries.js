@@ -9,7 +9,7 @@ import { pathToFileURL } from 'node:url'
 const require = createRequire(resolve(process.env.BENCH_LIBRARIES || import.meta.dirname, 'package.json'))
 
 export function library(name) {
-  return import(pathToFileURL(require.resolve(name)))
+  return import(pathToFileURL(require.resolve(name)).href)
 }
 
 export function hasLibrary(name) {

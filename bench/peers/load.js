@@ -17,6 +17,8 @@ let pacer
  * Keeps `inFlight` calls in flight for `runMs`. This finds the highest throughput, but its latencies understate stalls,
  * because no new calls start during a stall (coordinated omission).
  *
+ * @param {() => Promise<unknown>} call
+ * @param {{ inFlight?: number, runMs: number }} scenario
  * @returns {Promise<Load>}
  */
 export async function closedLoop(call, { inFlight, runMs }) {
@@ -46,6 +48,8 @@ export async function closedLoop(call, { inFlight, runMs }) {
  * Starts `rate` calls per second for `runMs`, whether or not earlier calls have finished. Each latency counts from the
  * time at which the call was due, so a stall of the servers or the client shows in every call that it delays.
  *
+ * @param {() => Promise<unknown>} call
+ * @param {{ rate?: number, runMs: number }} scenario
  * @returns {Promise<Load>}
  */
 export async function openLoop(call, { rate, runMs }) {
@@ -63,7 +67,7 @@ export async function openLoop(call, { rate, runMs }) {
         const index = started
         call().then(() => {
           latenciesMs[index] = clockMs() - (firstMs + index * intervalMs)
-          if (++finished === calls) resolve()
+          if (++finished === calls) resolve(undefined)
           else startDue()
         }, reject)
       }

@@ -10,7 +10,7 @@ import { scenariosOf } from './scenarios.js'
  * @property {import('./servers.js').Fleet} fleet
  *
  * @typedef {object} Comparison   measurements whose servers run at the same time
- * @property {1 | 2} copies
+ * @property {number} copies
  * @property {boolean} isSecurity
  * @property {boolean} measuresIdle
  * @property {Entrant[]} entrants
@@ -74,7 +74,12 @@ export function planOf(options) {
   return comparisons.filter((each) => each.entrants.length > 0 && (each.scenarios.length > 0 || each.measuresIdle))
 }
 
-/** Returns whether an entrant runs a scenario. Another build may be too old for the operations, and skips them. */
+/**
+ * Returns whether an entrant runs a scenario. Another build may be too old for the operations, and skips them.
+ *
+ * @param {Entrant} entrant
+ * @param {import('./scenarios.js').Scenario} scenario
+ */
 export function takesPart({ contestant, fleet }, { parts, valueType, operation }) {
   if (operation !== undefined) return fleet.build === thisBuild && contestant.operations?.includes(operation) === true
   return (!contestant.isForAcks || parts.includes('acks')) && !(contestant.lacksBytes && valueType === 'bytes')

@@ -70,7 +70,7 @@ export function cpuMsOf(pid) {
 }
 
 export function start(command, args, env = process.env, { hasIpc = false } = {}) {
-  return killOnExit(spawn(command, args, { env, stdio: ['ignore', 'ignore', 'inherit', ...(hasIpc ? ['ipc'] : [])] }))
+  return killOnExit(spawn(command, args, { env, stdio: ['ignore', 'ignore', 'inherit', hasIpc ? 'ipc' : 'ignore'] }))
 }
 
 /** Registers a child process to be killed when this process exits, and returns it. */

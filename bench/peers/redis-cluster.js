@@ -20,7 +20,7 @@ export function redisVersion() {
  * Starts `primaries` primaries with `copies - 1` replicas each, and waits until the replicas are in sync. With `tls`,
  * clients, replication and the cluster bus all use TLS. Returns undefined if no suitable server is installed.
  */
-export async function startRedis(primaries, { copies, folder, tls }) {
+export async function startRedis(primaries, { copies, folder, tls = undefined }) {
   if (product === undefined || (tls && !supportsTls())) return undefined
   const count = primaries * copies
   const both = await freePorts(2 * count)

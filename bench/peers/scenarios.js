@@ -39,6 +39,7 @@ export function rowsOf(bytes) {
 /**
  * Returns all scenarios. They store the first of `valueTypes`, and each further type repeats the throughput rows.
  *
+ * @param {{ valueTypes: Scenario['valueType'][], rate: number }} options
  * @returns {Scenario[]}
  */
 export function scenariosOf({ valueTypes: [valueType, ...furtherTypes], rate }) {

@@ -12,7 +12,7 @@ const cache = await clients[client].connect(target)
 const rows = rowsOf(valueBytes)
 
 process.on('disconnect', () => process.exit())
-process.on('message', async (requests) => process.send(await serve(requests)))
+process.on('message', async (/** @type {number[]} */ requests) => process.send(await serve(requests)))
 process.send('ready')
 
 /** @param {number[]} requests  the ID of each object to read, or -1 − ID to invalidate it */

@@ -32,7 +32,12 @@ const numbers = {
   concurrency: [8, 1, 1_024],
 }
 
-/** Parses the command line. Exits with code 2 if an option is invalid. */
+/**
+ * Parses the command line. Exits with code 2 if an option is invalid.
+ *
+ * @typedef {{ only: string[], trace?: string } & Partial<Record<keyof typeof numbers, number>>} Options
+ * @returns {Options}
+ */
 export function readOptions() {
   const names = ['only', 'trace', ...Object.keys(numbers)]
   const given = optionsOf(usage, Object.fromEntries(names.map((name) => [name, { type: 'string' }])))
@@ -47,7 +52,11 @@ export function readOptions() {
   return options
 }
 
-/** Returns the requests of the warm-up and of each round, as application.js takes them. All clients get the same. */
+/**
+ * Returns the requests of the warm-up and of each round, as application.js takes them. All clients get the same.
+ *
+ * @param {Options} options
+ */
 export function workloadOf({ trace, keys, skew, requests, rounds, invalidate }) {
   const next = random(42)
   const length = 2 * requests

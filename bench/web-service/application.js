@@ -46,7 +46,7 @@ for (const [page, { settingsBytes, productBytes, newTeasers }] of Object.entries
 }
 await app.listen({ host, port: 0 })
 process.on('disconnect', () => process.exit())
-process.send(app.server.address().port)
+process.send(/** @type {import('node:net').AddressInfo} */ (app.server.address()).port)
 
 /** Draws a product with a Zipf distribution. */
 function popularId() {

@@ -29,7 +29,7 @@ const runner = spawn(process.execPath, [join(root, 'test/dist/suite/main.js'), .
   env: { ...process.env, NODE_V8_COVERAGE: raw },
   stdio: 'inherit',
 })
-for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => runner.kill(signal))
+for (const signal of /** @type {const} */ (['SIGINT', 'SIGTERM'])) process.on(signal, () => runner.kill(signal))
 const merging = setInterval(() => executed.takeFiles(raw), mergeEveryMs)
 const [code] = await once(runner, 'exit')
 clearInterval(merging)
@@ -41,7 +41,7 @@ rmSync(raw, { recursive: true, force: true, maxRetries: 3 })
 
 function report() {
   const sources = packages.flatMap((folder) =>
-    readdirSync(join(root, folder, 'src'), { recursive: true })
+    readdirSync(join(root, folder, 'src'), { recursive: true, encoding: 'utf8' })
       .filter((name) => name.endsWith('.ts') && !unmeasured.test(name))
       .map((name) => join(root, folder, 'src', name)),
   )

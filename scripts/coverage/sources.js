@@ -43,7 +43,7 @@ function fileCoverageOf(path, positions) {
 
   const nodes = nodesIn(source)
   const statements = nodes.filter(isExecutable)
-  const functions = nodes.filter((node) => ts.isFunctionLike(node) && node.body !== undefined)
+  const functions = nodes.filter((node) => ts.isFunctionLike(node) && 'body' in node && node.body !== undefined)
   const branches = nodes.filter((node) => armsOf(node).length > 0)
   return {
     path,

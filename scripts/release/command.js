@@ -9,7 +9,7 @@ export function main(usage, flags, action) {
     const options = Object.fromEntries(['help', ...flags].map((flag) => [flag, { type: 'boolean' }]))
     const { values, positionals } = parseArgs({ options, allowPositionals: true })
     if (positionals.length > 1 || positionals[0] === '') throw new Error(`expected one argument. Usage: ${usage}`)
-    console.log(values.help ? `Usage: ${usage}` : action(positionals[0], values))
+    console.log('help' in values ? `Usage: ${usage}` : action(positionals[0], values))
   } catch (error) {
     console.error(`release: ${error.message}`)
     process.exitCode = 1
@@ -28,7 +28,13 @@ export function outputOf(words, options) {
   return status === 0 ? stdout.trim() : undefined
 }
 
-/** Runs a program, and returns the result of `spawnSync`. */
+/**
+ * Runs a program, and returns the result of `spawnSync`. To read its output, pass an `encoding`.
+ *
+ * @param {string[]} words
+ * @param {any} options
+ * @returns {import('node:child_process').SpawnSyncReturns<string>}
+ */
 export function spawn([program, ...args], { variables, ...options }) {
   const settings = { cwd: root, env: { ...process.env, ...variables }, ...options }
   // On Windows, `npm` is a batch file, which only a shell can start.

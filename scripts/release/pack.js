@@ -102,7 +102,9 @@ function withLinks(readme, folder, repository) {
 
 /** Removes the references to source maps that the package leaves out, because bundlers warn of them. */
 function forgetAbsentMaps(copy) {
-  for (const file of readdirSync(copy, { recursive: true }).filter((name) => /\.(js|d\.ts)$/.test(name))) {
+  for (const file of readdirSync(copy, { recursive: true, encoding: 'utf8' }).filter((name) =>
+    /\.(js|d\.ts)$/.test(name),
+  )) {
     const path = join(copy, file)
     if (!existsSync(`${path}.map`)) edit(path, (text) => text.replace(/^\/\/# sourceMappingURL=.*/m, ''))
   }

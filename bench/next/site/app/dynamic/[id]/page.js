@@ -6,7 +6,7 @@ export default async function Product({ params }) {
   let rows = 0
   for (const name of ['menu', 'settings', 'footer', `product${id}`, `related${id}`]) {
     const reply = await fetch(`${process.env.CONTENT}/${name}`, { next: { revalidate: 3600, tags: [name] } })
-    rows += (await reply.json()).length
+    rows += /** @type {unknown[]} */ (await reply.json()).length
   }
   return <p>{rows}</p>
 }
