@@ -8,15 +8,21 @@ import { once } from 'node:events'
 import { get } from 'node:http'
 import { setTimeout as pause } from 'node:timers/promises'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
+import { patienceMs } from '#support/until.js'
+import { type QuotaClock, stopwatch } from './cpu-limit.ts'
 
 export interface ProbeCounts {
   readonly asked: number
+  /** The probes that got an error or a status other than 200. */
   readonly failed: number
+  /** The longest wait for an answer, on the plan's clock. */
+  readonly slowestMs: number
 }
 
 interface ProbePlan {
   readonly peerUrls: readonly string[]
   readonly seconds: number
+  readonly clock: QuotaClock
 }
 
 /** Matches the probe timeout in deploy/kubernetes. */
@@ -29,18 +35,26 @@ export async function probeReadiness(plan: ProbePlan): Promise<ProbeCounts> {
 
 if (!isMainThread) parentPort?.postMessage(await probe(workerData))
 
-async function probe({ peerUrls, seconds }: ProbePlan): Promise<ProbeCounts> {
-  const answers: Promise<boolean>[] = []
+async function probe({ peerUrls, seconds, clock }: ProbePlan): Promise<ProbeCounts> {
+  const counts = { asked: 0, failed: 0, slowestMs: 0 }
+  const ask = async (url: string) => {
+    const elapsedMs = stopwatch(clock)
+    counts.asked++
+    if (!(await isReady(url))) counts.failed++
+    counts.slowestMs = Math.max(counts.slowestMs, elapsedMs())
+  }
+  const answers: Promise<void>[] = []
   for (let second = 0; second < seconds; second++) {
     await pause(second === 0 ? 0 : 1_000)
-    answers.push(...peerUrls.map(isReady))
+    answers.push(...peerUrls.map(ask))
   }
-  return { asked: answers.length, failed: (await Promise.all(answers)).filter((isGood) => !isGood).length }
+  await Promise.all(answers)
+  return counts
 }
 
 function isReady(url: string): Promise<boolean> {
   return new Promise((resolve) => {
-    get(`${url}/readyz`, { agent: false, signal: AbortSignal.timeout(probeTimeoutMs) })
+    get(`${url}/readyz`, { agent: false, signal: AbortSignal.timeout(patienceMs) })
       .on('response', (reply) => resolve(reply.resume().statusCode === 200))
       .on('error', () => resolve(false))
   })

@@ -1,7 +1,15 @@
-/** Sends more requests than the nodes have CPU time for, through each client interface. */
+/**
+ * Sends more requests than the nodes have CPU time for, through each client interface.
+ *
+ *      warm up ─► calibrate the quota ─► control period ─► overload ─► the control period's load again ─► no quota
+ *
+ * Timeouts and queue lengths are fixed, so what an overload does depends on the fleet's capacity. The short version
+ * therefore chooses the quota that gives the same capacity on every machine. Durations are read from a `QuotaClock`.
+ */
 import { setTimeout as pause } from 'node:timers/promises'
 import { freePorts } from '#support/free-ports.js'
-import { patienceMs } from '#support/until.js'
+import { patienceMs, until } from '#support/until.js'
+import { type CpuLimit, type QuotaClock, stopwatch } from '../cpu-limit.ts'
 import type { Fleet } from '../fleet.ts'
 import { HttpSender } from '../http-sender.ts'
 import { redisSender, sdkSender } from '../pipelined-senders.ts'
@@ -10,7 +18,7 @@ import { type RequestCounts, RequestLoad, type RequestSender, value, writeShare 
 import type { Scenario } from '../scenario.ts'
 import { Resources } from '../soak/resources.ts'
 import type { Stage } from '../stage.ts'
-import { keysOf } from './steps.ts'
+import { keysOf, reportsOf } from './steps.ts'
 
 interface Plan {
   readonly connect: (
@@ -18,8 +26,10 @@ interface Plan {
     keys: readonly string[],
     respPorts: readonly number[],
   ) => RequestSender | Promise<RequestSender>
-  /** The nodes' CPU quota. It is so small that one process can offer several times their capacity. */
-  readonly coreShare: number
+  /** The short version's requests per second. They are so few that one process can offer several times as many. */
+  readonly capacity: number
+  /** The long version's quota. It is fixed, because the targets for throughput and latency were set with it. */
+  readonly longCoreShare: number
   /** Enough concurrent requests to keep every node busy. */
   readonly concurrency: number
   /** V8 has compiled the nodes' hot code after about this many requests, however fast the machine is. */
@@ -38,15 +48,22 @@ interface Plan {
 }
 
 const times = 3
-const normalAfterS = 2
-const warmUpSecondsMax = 60
+const normalAfterMs = 2_000
 const recoverySecondsMax = 30
+/**
+ * The range of the quota, as a fraction of a core. With less, the nodes' time slices of 5 ms would add up to seconds.
+ * With more, the nodes would compete with the client. Outside this range, the capacity differs from the plan's.
+ */
+const coreShare = { min: 1 / 6, max: 1 / 2 }
+const calibration = { firstShare: 1 / 4, sampleS: 4, tolerance: 0.15, samplesMax: 8 }
 
 /** Returns the plan for HTTP clients whose pool has the given number of connections for each node. */
 function overHttp(connectionsMax: number): Plan {
   return {
     connect: (fleet, keys) => new HttpSender(fleet.urls, keys, connectionsMax),
-    coreShare: 1 / 3,
+    // A node then needs longer for its full accept backlog than the clients wait.
+    capacity: 450,
+    longCoreShare: 1 / 3,
     concurrency: 48,
     warmUpRequests: 75_000,
     servedMin: 0.6,
@@ -58,7 +75,7 @@ function overHttp(connectionsMax: number): Plan {
 
 export const overload: Scenario = {
   name: 'overload',
-  title: 'three nodes that share a third of a core receive three times their capacity over HTTP',
+  title: 'three nodes with a CPU quota receive three times their capacity over HTTP',
   play: (stage) => play(stage, overHttp(1_000)),
 }
 
@@ -68,36 +85,40 @@ export const unboundedOverload: Scenario = {
   play: (stage) => play(stage, overHttp(Number.POSITIVE_INFINITY)),
 }
 
-const pipelined = { coreShare: 1 / 4, concurrency: 1_024, warmUpRequests: 500_000, servedMin: 0.7 }
+const pipelined = { capacity: 6_000, longCoreShare: 1 / 4, concurrency: 1_024, warmUpRequests: 500_000, servedMin: 0.7 }
 
 export const sdkOverload: Scenario = {
   name: 'overload-sdk',
-  title: 'three nodes that share a quarter of a core receive three times their capacity through the SDK',
+  title: 'three nodes with a CPU quota receive three times their capacity through the SDK',
   play: (stage) => play(stage, { ...pipelined, connect: sdkSender, medianMsMax: 1_600, isClientBound: true }),
 }
 
 export const redisOverload: Scenario = {
   name: 'overload-redis',
-  title: 'three nodes that share a quarter of a core receive three times their capacity through the Redis port',
+  title: 'three nodes with a CPU quota receive three times their capacity through the Redis port',
   play: (stage) => play(stage, { ...pipelined, connect: (_fleet, keys, respPorts) => redisSender(respPorts, keys) }),
 }
 
 async function play(stage: Stage, plan: Plan): Promise<void> {
-  const { coreShare, concurrency, servedMin, medianMsMax, writesMin } = plan
-  const [measureS, overloadS] = stage.isLong ? [15, 60] : [6, 20]
+  const { concurrency, servedMin, medianMsMax, writesMin } = plan
+  const [periodS, overloadS] = stage.isLong ? [7.5, 60] : [3, 20]
   const respPorts = await freePorts(3)
   const fleet = await stage.fleet({ size: 3, envOf: (index) => ({ RINGHOLD_RESP_PORT: String(respPorts[index]) }) })
   const keys = keysOf(1_000)
   // The load writes the same value, so every key must hold it at the end.
-  const filler = await stage.client(fleet.urls)
+  const filler = await stage.client(fleet.urls, { timeoutMs: patienceMs })
   const filled = await Promise.all(keys.map((key) => filler.set(key, value)))
   const sender = await plan.connect(fleet, keys, respPorts)
   const load = new RequestLoad(sender, stage.random())
   await warmUp(load, plan)
-  const limit = stage.limit(fleet, coreShare)
-  // Do not measure the first second, in which the limit takes effect.
-  await load.saturate(concurrency, 1)
-  const capacity = Math.round((await load.saturate(concurrency, measureS)).served / measureS)
+  const limit = stage.limit(fleet, calibration.firstShare)
+  const range = stage.isLong ? { min: plan.longCoreShare, max: plan.longCoreShare } : coreShare
+  const { capacity, samples } = await calibrate(load, limit, { ...plan, ...range })
+  stage.record('calibration', { coreShare: limit.share, samples })
+  const normal = { perSecond: capacity / 3, periodS }
+  // The control period shows that only the overload can explain a later failure at this rate.
+  const control = await offerUntilServed(load, { ...normal, retryForMs: patienceMs })
+  stage.check('no request fails in a control period before the overload', isAllServed(control), control)
 
   const [usedMs, servedBefore, writesBefore, begunMs] = [
     limit.usedMs,
@@ -106,9 +127,10 @@ async function play(stage: Stage, plan: Plan): Promise<void> {
     performance.now(),
   ]
   const resources = new Resources(() => fleet.running)
-  const [during, probes, servedByHalf] = await Promise.all([
+  const { clock } = limit
+  const probing = probeReadiness({ peerUrls: fleet.running.map(({ peerUrl }) => peerUrl), seconds: overloadS, clock })
+  const [during, servedByHalf] = await Promise.all([
     load.offer(times * capacity, overloadS),
-    probeReadiness({ peerUrls: fleet.running.map(({ peerUrl }) => peerUrl), seconds: overloadS }),
     pause((overloadS * 1_000) / 2).then(() => load.served),
   ])
   const servedLate = load.served - servedByHalf
@@ -120,12 +142,15 @@ async function play(stage: Stage, plan: Plan): Promise<void> {
     [...resources.samples.values()].map((samples) => Math.round(samples.at(-1)?.peakMiB ?? 0)),
   )
   stage.record('coresOfNodes', Math.round((limit.usedMs - usedMs) / overloadS) / 1_000)
-  const retryForMs = plan.isClientBound ? patienceMs : 0
-  const after = await offerNormalLoad(load, { perSecond: capacity / 3, periodS: measureS / 2, retryForMs })
+  const recovering = await offerWhileRecovering(load, normal.perSecond, clock)
+  const after = await offerUntilServed(load, { ...normal, retryForMs: plan.isClientBound ? patienceMs : 0 })
+  const probes = await probing
+  stage.record('starvedMs', limit.starvedMs)
   await limit.lift()
   const hasRecovered = await recovers(load, concurrency)
   await sender.close()
 
+  stage.record('failedWhileRecovering', (await Promise.all(recovering)).map(failuresIn))
   const tally = await during.tally
   const shareOfCapacity = Math.round((100 * servedPerS) / capacity) / 100
   const { medianMs } = tally
@@ -140,33 +165,67 @@ async function play(stage: Stage, plan: Plan): Promise<void> {
   const writes = Math.round((100 * servedWrites) / (writeShare * served)) / 100
   if (writesMin !== undefined)
     stage.check(`writes get at least ${writesMin} × their share`, writes >= writesMin, { writes, servedWrites })
-  const when = plan.isClientBound ? 'once the client has caught up' : `${normalAfterS} s after the overload ends`
+  const when = plan.isClientBound
+    ? 'once the client has caught up'
+    : `${normalAfterMs / 1_000} s after the overload ends`
   stage.check(`no request fails ${when}`, isAllServed(after), after)
-  stage.check(`every readiness probe succeeds within ${probeTimeoutMs} ms`, probes.failed === 0, probes)
+  const isReady = probes.failed === 0 && probes.slowestMs <= probeTimeoutMs
+  stage.check(`every readiness probe succeeds within ${probeTimeoutMs} ms`, isReady, probes)
   stage.check('the same clients are served in full once the nodes have CPU time again', hasRecovered, { hasRecovered })
-  const deaths = (await fleet.reports()).reduce((sum, { gossip }) => sum + gossip.deaths, 0)
+  const deaths = (await reportsOf(fleet)).reduce((sum, { gossip }) => sum + gossip.deaths, 0)
   stage.check('no member is declared dead', deaths === 0, { deaths })
   await stage.checkFinalState(fleet, keys, filled)
 }
 
 /** Sends requests until the nodes run compiled code. The capacity of cold nodes is several times lower. */
 async function warmUp(load: RequestLoad, { concurrency, warmUpRequests }: Plan): Promise<void> {
-  for (let second = 0, served = 0; served < warmUpRequests && second < warmUpSecondsMax; second++)
-    served += (await load.saturate(concurrency, 1)).served
+  for (let served = 0; served < warmUpRequests; )
+    served += await until(async () => (await load.saturate(concurrency, 1)).served, 'the nodes serve requests')
 }
 
 /**
- * Offers a load that the limited nodes can serve, and counts the outcomes of a period that begins after `normalAfterS`.
- * For up to `retryForMs`, further periods follow until one has no failure. The load never pauses, because a pause would
- * end an overload that sustains itself. Returns the counts of the first good period, or else those of the last period.
+ * Sets the quota that gives the plan's capacity, again and again until two samples in a row agree. A sample counts
+ * the requests for each second of CPU time, so it does not fall if the nodes or the client have to wait for a CPU. If
+ * the machine's speed never settles, the last two samples are the best estimate.
  */
-async function offerNormalLoad(
+async function calibrate(load: RequestLoad, limit: CpuLimit, plan: Plan & typeof coreShare) {
+  const { sampleS, tolerance, samplesMax } = calibration
+  const samples: number[] = []
+  let [perCoreS, isSteady] = [0, false]
+  while (!isSteady && samples.length < samplesMax) {
+    const usedMs = limit.usedMs
+    const { served } = await load.saturate(plan.concurrency, sampleS)
+    const sample = Math.round((1_000 * served) / Math.max(1, limit.usedMs - usedMs))
+    const previous = samples.at(-1) ?? sample
+    // The quota decides how requests are batched, so the first sample, which has an arbitrary one, is only a start.
+    isSteady = samples.push(sample) > 2 && Math.abs(sample - previous) <= tolerance * previous
+    perCoreS = (sample + previous) / 2
+    limit.share = Math.max(plan.min, Math.min(plan.capacity / perCoreS, plan.max))
+  }
+  return { capacity: Math.round(perCoreS * limit.share), samples }
+}
+
+/**
+ * Offers the normal load for `normalAfterMs`, and returns the outcomes of each quarter of a second. The load must not
+ * pause after the overload, because a pause would end an overload that sustains itself.
+ */
+async function offerWhileRecovering(load: RequestLoad, perSecond: number, clock: QuotaClock) {
+  const tallies: Promise<RequestCounts>[] = []
+  for (const elapsedMs = stopwatch(clock); elapsedMs() < normalAfterMs; )
+    tallies.push((await load.offer(perSecond, 0.25)).tally)
+  return tallies
+}
+
+/**
+ * Offers a load that the limited nodes can serve for one period. For up to `retryForMs`, further periods follow without
+ * a pause until one has no failure. Returns the counts of the first good period, or else those of the last period.
+ */
+async function offerUntilServed(
   load: RequestLoad,
   { perSecond, periodS, retryForMs }: Readonly<Record<'perSecond' | 'periodS' | 'retryForMs', number>>,
 ): Promise<RequestCounts & { readonly afterMs: number }> {
   const begunMs = performance.now()
-  await load.offer(perSecond, normalAfterS)
-  const periods: ReturnType<typeof offerNormalLoad>[] = []
+  const periods: ReturnType<typeof offerUntilServed>[] = []
   let isNormal = false
   do {
     const afterMs = Math.round(performance.now() - begunMs)
@@ -189,6 +248,10 @@ async function recovers(load: RequestLoad, concurrency: number): Promise<boolean
   return false
 }
 
-function isAllServed({ served, refused, unanswered, unsent }: RequestCounts): boolean {
-  return served > 0 && refused + unanswered + unsent === 0
+function isAllServed(counts: RequestCounts): boolean {
+  return counts.served > 0 && failuresIn(counts) === 0
+}
+
+function failuresIn({ refused, unanswered, unsent }: RequestCounts): number {
+  return refused + unanswered + unsent
 }

@@ -1,7 +1,8 @@
 /** Building blocks for scenarios: test keys, waits, restarts, background load and a check for failed operations. */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Ringhold } from '@ringhold/sdk'
-import type { Fleet } from '../fleet.ts'
+import { until } from '#support/until.js'
+import type { Fleet, Report } from '../fleet.ts'
 import type { OpenLoad, OpenLoadOptions } from '../open-load.ts'
 import type { Client, Operation } from '../operation.ts'
 import type { Stage } from '../stage.ts'
@@ -21,6 +22,11 @@ export function wait(stage: Stage, short: number, long: number): Promise<void> {
 /** Returns the fleet size: five nodes in a long run, and `short` nodes in a short run. */
 export function sizeOf(stage: Stage, short: number): number {
   return stage.isLong ? 5 : short
+}
+
+/** Fetches the nodes' statistics, and asks again if a busy machine lets a request time out. */
+export function reportsOf(fleet: Fleet): Promise<Report[]> {
+  return until(() => fleet.reports(), 'the nodes report their statistics', { everyMs: 100 })
 }
 
 /** Crashes one node and starts it again, and then restarts every node in turn. The clients must be busy meanwhile. */
