@@ -259,7 +259,7 @@ export class CheckedCache {
       const isMiss = statusCode === 404 && method !== 'PUT'
       isRetried = statusCode >= 500 && JSON.parse(String(bytes)).retryable === true && performance.now() < deadlineMs
       if (isRetried) {
-        this.#findings.addHttpRetry(method, JSON.parse(String(bytes)).detail)
+        this.#findings.addHttpRetry(method, JSON.parse(String(bytes)).detail, operation.beganMs)
         return 'failed'
       }
       if (statusCode >= 300 && !isMiss) throw Object.assign(new Error(`${url}: ${bytes}`), { code: statusCode })
@@ -298,7 +298,7 @@ export class CheckedCache {
     try {
       result = (await run(operation)) ?? 'applied'
     } catch (error) {
-      this.#findings.addFailure(`${name} in ${this.name}`, error)
+      this.#findings.addFailure(`${name} in ${this.name}`, error, operation.beganMs)
     }
     this.#model.end(operation, result)
     const ms = performance.now() - operation.beganMs

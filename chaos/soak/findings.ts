@@ -18,6 +18,15 @@ export class UnknownOutcome extends Error {}
 /** Thrown for a Redis error reply that the SDK would have retried until its timeout. */
 export class RetryableReply extends Error {}
 
+/** An attempt that ended with a retryable error. */
+export interface Retry {
+  /** An 'unknown outcome' is a Redis error which says that the command may have taken effect. */
+  readonly kind: 'HTTP' | 'Redis' | 'unknown outcome'
+  readonly beganMs: number
+  readonly endedMs: number
+  readonly description: string
+}
+
 export class Findings {
   readonly counts: Record<FindingKind, number> = {
     stale: 0,
@@ -38,16 +47,12 @@ export class Findings {
   singleCopyWrites = 0
   /** Values that `getOrSet` returned but did not store, because their keys changed coordinator during the load. */
   unstoredLoads = 0
-  /** Number of plain HTTP requests that were retried after a retryable error. */
-  httpRetries = 0
+  /** The plain HTTP requests that were retried, and the Redis calls that ended with a `RetryableReply`. */
+  readonly retries: Retry[] = []
   /** Number of keys in the calls that the Redis port has answered. */
   redisKeys = 0
   /** Number of Redis calls whose outcome is unknown, because their connection closed. */
   unknownOutcomes = 0
-  /** Number of Redis calls whose connection stayed open, and whose reply reports an unknown outcome. */
-  unknownReplies = 0
-  /** Number of Redis calls that ended with a `RetryableReply`. */
-  retryableReplies = 0
   slowestCall = { name: 'none', ms: 0 }
   /** Whether a node has been killed and is not back yet. */
   isNodeKilled = false
@@ -67,9 +72,8 @@ export class Findings {
     if (++this.counts[kind] <= examplesPerKindMax) this.examples.push(`${kind}: ${describe()}`)
   }
 
-  addHttpRetry(method: string, reason: string): void {
-    const at = (performance.now() / 1000).toFixed(3)
-    if (++this.httpRetries <= examplesPerKindMax) this.examples.push(`retried: HTTP ${method} at ${at} s: ${reason}`)
+  addHttpRetry(method: string, reason: string, beganMs: number): void {
+    this.#addRetry('HTTP', beganMs, `HTTP ${method} at ${(performance.now() / 1000).toFixed(3)} s: ${reason}`)
   }
 
   /** Ignores failed calls from now on, because the run is about to end its own clients and nodes. */
@@ -78,7 +82,7 @@ export class Findings {
   }
 
   /** Counts a call that has thrown. It is a failed call, unless the error is one of the two classes above. */
-  addFailure(name: string, error: unknown): void {
+  addFailure(name: string, error: unknown, beganMs = performance.now()): void {
     if (this.#isClosed) return
     if (error instanceof UnknownOutcome) {
       this.unknownOutcomes++
@@ -89,13 +93,18 @@ export class Findings {
     const reason = cause instanceof Error ? ` (${cause.message})` : ''
     const first = `at ${(performance.now() / 1000).toFixed(3)} s: ${message}${reason}`
     if (error instanceof RetryableReply) {
-      if (message.includes('may have taken effect')) this.unknownReplies++
-      if (++this.retryableReplies <= examplesPerKindMax) this.examples.push(`retryable: ${label}, ${first}`)
+      const kind = message.includes('may have taken effect') ? 'unknown outcome' : 'Redis'
+      this.#addRetry(kind, beganMs, `${label}, ${first}`)
       return
     }
     const failure = this.failures.get(label) ?? { count: 0, first }
     this.failures.set(label, failure)
     failure.count++
     this.add('failed', () => `${label}, ${first}`)
+  }
+
+  #addRetry(kind: Retry['kind'], beganMs: number, description: string): void {
+    const count = this.retries.push({ kind, beganMs, endedMs: performance.now(), description })
+    if (count <= examplesPerKindMax) this.examples.push(`retryable: ${description}`)
   }
 }

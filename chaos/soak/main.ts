@@ -1,13 +1,14 @@
 /** `npm run soak`: runs three real nodes under sustained, mixed load. Exits with 1 if a requirement is not met. */
 import { selfChecks } from '@ringhold/sdk/protocol'
 import { defaultSeed, giveUp, optionsOf } from '../options.ts'
+import { isStarved, waitShareOf } from './cpu-waits.ts'
 import { type SoakOptions, SoakRun } from './run.ts'
 import { valueBytesMax } from './values.ts'
 import { rowsOf, tableOf } from './verdict.ts'
 
 const usage = `npm run soak [-- OPTIONS]
 
-  --duration=3m    minimum time under load, in s, m or h; from 10m, growing RSS fails the run
+  --duration=3m    minimum time under load, in s, m or h; from 10m, growing memory fails the run
   --seed=N         seed of the workload (default: the variable SEED, or 1)
   --memory=64MiB   memory of each node
   --largest=8MiB   size of the largest values
@@ -17,8 +18,9 @@ const usage = `npm run soak [-- OPTIONS]
   --timeout=30s    time after which a call fails (10s in a strict run)
   --unequal        give the nodes 1, 2 and 1.5 times the memory, and the weights 1, 1 and 2
   --poison         let the nodes destroy returned buffers and objects, so that a later use fails
-  --strict         also fail on low rates, slow restarts and growing RSS; needs a fast, idle machine`
+  --strict         also fail on low rates, slow restarts and growing memory; needs a fast, idle machine`
 
+const retriesShownMax = 8
 const timeUnits = { s: 1_000, m: 60_000, h: 3_600_000 }
 const sizeUnits = { KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 }
 
@@ -67,10 +69,23 @@ if (failed.length > 0) {
   for (const [label, { count, first }] of result.findings.failures) print(`${count} × ${label}, first ${first}`)
   if (result.abortedBy !== undefined) print(`\nThe run was aborted: ${result.abortedBy}`)
 }
+printRetries()
 print(`\n${tableOf(rows)}\n`)
 print(failed.length === 0 ? 'soak: passed' : `soak: FAILED: ${failed.map(({ name }) => name).join('; ')}`)
 // Exit explicitly once the output is written, because an aborted run may still be waiting for a node that is gone.
 process.stdout.write('', () => process.exit(failed.length === 0 ? 0 : 1))
+
+/** Prints the first retryable errors that fail the run, and the first that are excused. */
+function printRetries(): void {
+  const { findings, cpuWaits } = result
+  for (const verdict of ['not excused', 'excused']) {
+    const retries = findings.retries.filter((retry) => isStarved(retry, cpuWaits) === (verdict === 'excused'))
+    for (const retry of retries.slice(0, retriesShownMax)) {
+      const [percent, ms] = [100 * waitShareOf(retry, cpuWaits), retry.endedMs - retry.beganMs].map(Math.round)
+      print(`${verdict}, a node waited for a CPU for ${percent} % of ${ms} ms: ${retry.description}`)
+    }
+  }
+}
 
 function quantityOf(
   name: Exclude<keyof typeof values, 'strict' | 'poison' | 'unequal'>,

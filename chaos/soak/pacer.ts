@@ -27,6 +27,8 @@ const catchUpFactor = 1.5
 export class Pacer {
   /** Number of keys, tags or calls completed so far, by activity name. */
   readonly completed = new Map<string, number>()
+  /** While this is set, no calls begin, and no backlog builds up. */
+  isPaused = false
   readonly #timer: NodeJS.Timeout
   #inFlight = 0
 
@@ -37,7 +39,7 @@ export class Pacer {
     this.#timer = setInterval(() => {
       const elapsedMs = performance.now() - lastMs
       lastMs += elapsedMs
-      for (const step of steps) step(elapsedMs)
+      if (!this.isPaused) for (const step of steps) step(elapsedMs)
     }, tickMs)
   }
 

@@ -1,6 +1,7 @@
 /** Restarts and kills nodes as an operator would: one at a time, and only when every entry has two copies. */
+import { setTimeout as pause } from 'node:timers/promises'
 import { until } from '#support/until.js'
-import type { Fleet } from '../fleet.ts'
+import type { Fleet, Report } from '../fleet.ts'
 import type { RedisNode } from './redis-client.ts'
 
 /**
@@ -8,6 +9,19 @@ import type { RedisNode } from './redis-client.ts'
  * nodes more CPU.
  */
 const pollMs = 400
+
+/** Copying yields to clients for 30 s, and then gets as long again at full speed. */
+const reliefAfterMs = 60_000
+
+/**
+ * Pauses the load for a fleet that is short of CPU. Its replicas keep timing out, so that under load some entries may
+ * always lack a copy.
+ */
+export interface Relief {
+  /** Pauses the load if a node has waited for a CPU during most of the time since `sinceMs`. */
+  offer(sinceMs: number): void
+  end(): void
+}
 
 export class Restarts {
   readonly #fleet: Fleet
@@ -46,12 +60,12 @@ export class Restarts {
   }
 
   /** Stops a node and starts it again. Returns the milliseconds from the signal until all copies are restored. */
-  async restart(index: number, signal: 'SIGTERM' | 'SIGKILL', runEnded: AbortSignal): Promise<number> {
+  async restart(index: number, signal: 'SIGTERM' | 'SIGKILL', runEnded: AbortSignal, relief: Relief): Promise<number> {
     const fleet = this.#fleet
     const inFlight = this.#inService.get(index) ?? []
     this.#inService.delete(index)
     await Promise.all(inFlight)
-    await this.#replicated()
+    await this.#replicated(relief)
     const beganMs = performance.now()
     const node = fleet.node(index)
     void node.end(signal)
@@ -62,7 +76,7 @@ export class Restarts {
     runEnded.throwIfAborted()
     fleet.spawn(index)
     await fleet.agree()
-    await this.#replicated()
+    await this.#replicated(relief)
     this.#inService.set(index, new Set())
     return performance.now() - beganMs
   }
@@ -70,16 +84,29 @@ export class Restarts {
   /**
    * Waits until every entry has two copies. Unlike `Fleet.settle`, it does not wait for nodes to drop entries that they
    * no longer own. A node may keep such entries while memory is full.
+   *
+   * A slow machine may take any time, so the wait fails only when the work that is left stops shrinking.
    */
-  async #replicated(): Promise<void> {
-    const isReplicated = async (): Promise<boolean> => {
-      for (const { node, copies } of await this.#fleet.reports()) {
-        const { tokens, underReplicatedTokens, syncingTokens, hints } = copies
-        const pending = tokens.claiming + tokens.provisional + underReplicatedTokens + syncingTokens + hints
-        if (pending > 0) throw new Error(`${node}: ${JSON.stringify(copies)}`)
-      }
+  async #replicated(relief: Relief): Promise<void> {
+    const beganMs = performance.now()
+    let fewest = Number.POSITIVE_INFINITY
+    const hasProgressed = async (): Promise<boolean> => {
+      if (performance.now() - beganMs > reliefAfterMs) relief.offer(beganMs)
+      const reports = await this.#fleet.reports()
+      const pending = reports.reduce((sum, report) => sum + pendingOf(report), 0)
+      if (pending >= fewest) throw new Error(JSON.stringify(reports.map(({ node, copies }) => ({ node, copies }))))
+      fewest = pending
       return true
     }
-    await until(isReplicated, 'every entry has two copies', { everyMs: pollMs })
+    for (;;) {
+      await until(hasProgressed, 'more entries have two copies', { everyMs: pollMs })
+      if (fewest === 0) return relief.end()
+      await pause(pollMs)
+    }
   }
+}
+
+/** Returns the number of ring tokens and hints for which a node still has work to do. */
+function pendingOf({ copies: { tokens, underReplicatedTokens, syncingTokens, hints } }: Report): number {
+  return tokens.claiming + tokens.provisional + underReplicatedTokens + syncingTokens + hints
 }

@@ -16,11 +16,14 @@ import { freePorts } from '#support/free-ports.js'
 import { until } from '#support/until.js'
 import { Fleet } from '../fleet.ts'
 import { type Listener, type Published, type Publishing, publishNumbers, sdkListener } from '../numbered-messages.ts'
+import { type WaitSample, WaitSampler } from './cpu-waits.ts'
 import { Findings } from './findings.ts'
+import { type Collected, type GrowthOptions, type Peaks, steadyPeriodOf } from './memory.ts'
 import { nodeSizeOf, type SizeOptions } from './node-sizes.ts'
 import { Pacer } from './pacer.ts'
-import { coresOf, type GrowthOptions, growthMiB, Resources, steadyPeriodOf } from './resources.ts'
-import { Restarts } from './restarts.ts'
+import { collect, lastReportIn, probeUrl, withoutReports } from './probe-reports.ts'
+import { coresOf, Resources } from './resources.ts'
+import { type Relief, Restarts } from './restarts.ts'
 import { valueBytesMax } from './values.ts'
 import { cacheSettings, Workload, type WorkloadOptions } from './workload.ts'
 
@@ -42,10 +45,11 @@ export interface SoakResult {
   /** The number of published messages, and of those that a subscriber got twice, out of order, or lost without a gap. */
   messages: { readonly published: number; readonly wrong: number }
   readonly restartsMs: { readonly loaded: number[]; readonly idle: number[]; readonly killed: number[] }
-  /** The peak RSS of each node, across all its restarts. */
-  readonly peakMiB: Map<string, number>
-  /** RSS growth and mean CPU use of each node during the second half of the run, which has no restarts. */
-  steady: { readonly growthMiB: number; readonly cores: number }[]
+  /** The peaks of each process that has reported. */
+  readonly peaks: Peaks[]
+  /** Each node's memory after forced collections, and its mean CPU use, in the second half, which has no restarts. */
+  steady: { readonly collected: readonly Collected[]; readonly cores: number }[]
+  cpuWaits: readonly WaitSample[]
   /** The end of each process's log. */
   logs: string[]
 }
@@ -56,6 +60,8 @@ const warmUpMs = 15_000
 const warmUpShare = 0.3
 const progressEveryMs = 15_000
 const crashPollMs = 250
+/** The forced collections in the second half. They are few, so that they do not hide a peak of garbage. */
+const collectionCount = 24
 const logLinesMax = 12
 const nodeEnv = {
   ...allocatorEnv,
@@ -68,6 +74,7 @@ export class SoakRun {
   readonly #log: (line: string) => void
   readonly #restarts: Restarts
   readonly #resources: Resources
+  readonly #waits: WaitSampler
   readonly #clients: Ringhold[] = []
   readonly #ended = new AbortController()
   readonly #result: SoakResult = {
@@ -81,9 +88,20 @@ export class SoakRun {
     evictions: 0,
     messages: { published: 0, wrong: 0 },
     restartsMs: { loaded: [], idle: [], killed: [] },
-    peakMiB: new Map(),
+    peaks: [],
     steady: [],
+    cpuWaits: [],
     logs: [],
+  }
+  readonly #relief: Relief = {
+    offer: (sinceMs) => {
+      if (this.#load?.pacer.isPaused !== false || !this.#waits.isStarvedSince(sinceMs)) return
+      this.#load.pacer.isPaused = true
+      this.#log('the nodes are short of CPU, so the load pauses until all copies are restored')
+    },
+    end: () => {
+      if (this.#load !== undefined) this.#load.pacer.isPaused = false
+    },
   }
   #publishing: Publishing | undefined
   #load: { readonly pacer: Pacer; readonly beganMs: number } | undefined
@@ -100,7 +118,7 @@ export class SoakRun {
       RINGHOLD_MEMORY: String(nodeSizeOf(options, index).bytes),
       RINGHOLD_WEIGHT: String(nodeSizeOf(options, index).weight),
     })
-    const fleet = await Fleet.start({ size: nodeCount, spare: 0, envOf })
+    const fleet = await Fleet.start({ size: nodeCount, spare: 0, envOf, preload: [probeUrl] })
     const run = new SoakRun(options, fleet, new Restarts(fleet, respPorts), log)
     try {
       await Promise.race([run.#play(), run.#watch(interruption)])
@@ -117,6 +135,7 @@ export class SoakRun {
     this.#log = (line) => log(`${(performance.now() / 1000).toFixed(1).padStart(7)} s  ${line}`)
     this.#restarts = restarts
     this.#resources = new Resources(() => fleet.running)
+    this.#waits = new WaitSampler(() => fleet.pids)
   }
 
   async #play(): Promise<void> {
@@ -149,12 +168,7 @@ export class SoakRun {
     restartsMs.loaded.push(await this.#restart(1, 'SIGTERM'))
     const { fromMs, toMs } = steadyPeriodOf(this.#options, performance.now() - beganMs)
     await reach(fromMs / durationMs)
-    const steadyMs = performance.now()
-    await reach(toMs / durationMs)
-    this.#result.steady = this.#fleet.running.map((node) => {
-      const samples = this.#resources.between(node, steadyMs)
-      return { growthMiB: growthMiB(samples), cores: coresOf(samples) }
-    })
+    await this.#measureSteadyPeriod(toMs - fromMs)
     // A slow machine may need longer than the duration to fill the memory.
     const countEvictions = async () => (await this.#fleet.reports()).reduce((sum, { evictions }) => sum + evictions, 0)
     this.#result.evictions = await until(countEvictions, 'the nodes evict', { everyMs: 1_000 }).catch(() => 0)
@@ -174,6 +188,21 @@ export class SoakRun {
     this.#result.leaks = await this.#fleet.leaks()
     for (const index of this.#fleet.nodes.keys()) restartsMs.idle.push(await this.#restart(index, 'SIGTERM'))
     await workload.verify()
+  }
+
+  async #measureSteadyPeriod(periodMs: number): Promise<void> {
+    const beganMs = performance.now()
+    const series = this.#fleet.running.map((node) => ({ node, collected: [] as Collected[] }))
+    for (let round = 0; round < collectionCount; round++) {
+      await this.#pause(beganMs + (periodMs * round) / (collectionCount - 1) - performance.now())
+      for (const { node, collected } of series) collected.push(await collect(node))
+    }
+    this.#result.steady = series.map(({ node, collected }) => {
+      const mebibytes = (field: keyof Collected) =>
+        collected.map((each) => (each[field] / 2 ** 20).toFixed(1)).join(' ')
+      this.#log(`${node.name} after each collection, MiB: RSS ${mebibytes('rssBytes')}; live ${mebibytes('liveBytes')}`)
+      return { collected, cores: coresOf(this.#resources.between(node, beganMs)) }
+    })
   }
 
   async #checkMessages(listeners: readonly Listener[], published: readonly Published[]): Promise<void> {
@@ -197,7 +226,7 @@ export class SoakRun {
     const { name, ended } = this.#fleet.node(index)
     void ended.then(() => this.#log(`${name} has exited`))
     this.#log(`stopping ${name} with ${signal}`)
-    const ms = await this.#restarts.restart(index, signal, this.#ended.signal)
+    const ms = await this.#restarts.restart(index, signal, this.#ended.signal, this.#relief)
     this.#log(`${name} is back, and all copies are restored, after ${(ms / 1000).toFixed(1)} s`)
     return ms
   }
@@ -265,17 +294,27 @@ export class SoakRun {
     const result = this.#result
     this.#ended.abort()
     this.#resources.stop()
+    this.#waits.stop()
+    result.cpuWaits = this.#waits.samples
     result.crashes = this.#fleet.unexpectedExits.length
     result.findings.close()
     const stopped = Promise.all([this.#stopLoad(), this.#publishing?.stop()])
     for (const client of this.#clients) client.destroy()
     await this.#fleet.end()
     await stopped
-    for (const [{ name }, samples] of this.#resources.samples) {
-      const peakMiB = samples.at(-1)?.peakMiB
-      if (peakMiB !== undefined) result.peakMiB.set(name, Math.max(peakMiB, result.peakMiB.get(name) ?? 0))
+    for (const node of this.#fleet.processes) {
+      const report = lastReportIn(node.stderr)
+      if (report === undefined) continue
+      const peakMiB = this.#resources.samples.get(node)?.at(-1)?.peakMiB
+      result.peaks.push({
+        index: this.#fleet.nodes.findIndex((each) => each?.name === node.name),
+        rssBytes: peakMiB === undefined ? undefined : peakMiB * 2 ** 20,
+        accountBytes: report.peakBytes,
+        connections: report.peakConnections,
+      })
     }
-    for (const { name, child, output, endedByItself } of this.#fleet.processes) {
+    for (const { name, child, output: rawOutput, endedByItself } of this.#fleet.processes) {
+      const output = withoutReports(rawOutput)
       const lines = output.trimEnd().split('\n')
       const shown = endedByItself ? lines.slice(-4 * logLinesMax) : lines.slice(-logLinesMax)
       const title = `${name}, process ${child.pid}${endedByItself ? ', crashed' : ''}:`

@@ -1,8 +1,20 @@
 /** Turns the result of a soak run into a table of measurements, each with the requirement that it must meet. */
 
 import { selfChecks } from '@ringhold/sdk/protocol'
+import { containerBytesFor } from '#node/memory/sizes.js'
+import { isStarved } from './cpu-waits.ts'
+import type { Retry } from './findings.ts'
+import {
+  accountBoundsOf,
+  accountNames,
+  type Collected,
+  growthBytesMaxOf,
+  growthOf,
+  judgesGrowth,
+  type Peaks,
+} from './memory.ts'
 import { nodeSizeOf } from './node-sizes.ts'
-import { judgesGrowth, median, rssBoundMiB } from './resources.ts'
+import { median } from './resources.ts'
 import type { SoakOptions, SoakResult } from './run.ts'
 
 export interface Row {
@@ -13,11 +25,6 @@ export interface Row {
   readonly status?: 'ok' | 'FAILED'
 }
 
-/**
- * Maximum allowed RSS growth, as a fraction of the allowed peak RSS. Some growth is allowed because garbage
- * collection makes RSS fluctuate.
- */
-const growthShareMax = 0.03
 /** Under load, a leave and a fill each yield to clients for up to 30 s. */
 const restartMsMax = 60_000
 /** RSS is read from /proc. */
@@ -27,9 +34,6 @@ const hasProc = process.platform === 'linux'
 export function rowsOf(result: SoakResult, options: SoakOptions): Row[] {
   const { isStrict } = options
   const { findings, restartsMs, steady } = result
-  const always = (isMet: boolean) => (isMet ? 'ok' : 'FAILED')
-  const requiredIf = (applies: boolean, requirement: string, isMet: boolean): Partial<Row> =>
-    applies ? { requirement, status: always(isMet) } : {}
   const none = (name: string, count: number): Row => ({
     name,
     value: String(count),
@@ -50,15 +54,8 @@ export function rowsOf(result: SoakResult, options: SoakOptions): Row[] {
     if (isStrict) return { ...row, requirement: `at least ${least}`, status: always(rate >= least) }
     return { ...row, ...requiredIf(least > 0, 'more than 0', count > 0) }
   })
-  // The load has scripts.
-  const luaRuntimeMiB = 10
-  const boundMiBOf = (index: number): number =>
-    rssBoundMiB(nodeSizeOf(options, index).bytes / 2 ** 20, options.largestBytes / 2 ** 20) + luaRuntimeMiB
-  const peaks = [...result.peakMiB.values()]
-  const boundsMiB = peaks.map((_, index) => boundMiBOf(index))
-  const excessesMiB = peaks.map((peak, index) => peak - boundMiBOf(index))
-  const growths = steady.map(({ growthMiB }) => growthMiB)
-  const growthMaxMiB = boundMiBOf(0) * growthShareMax
+  const unexcused = findings.retries.filter((retry) => !isStarved(retry, result.cpuWaits))
+  const retries = (kind: Retry['kind']): number => unexcused.filter((retry) => retry.kind === kind).length
   const seconds = (times: readonly number[]): string =>
     listOf(
       times.map((ms) => ms / 1000),
@@ -71,7 +68,7 @@ export function rowsOf(result: SoakResult, options: SoakOptions): Row[] {
     ...rates,
     { ...some('load on the Redis port, %', result.redisKeys), value: listOf([(100 * result.redisKeys) / total], 0) },
     { name: 'Redis calls on lost connections', value: String(findings.unknownOutcomes) },
-    none('other unknown Redis outcomes', findings.unknownReplies),
+    none('other unknown Redis outcomes', retries('unknown outcome')),
     some('hits checked', findings.hits),
     { name: 'misses checked', value: String(findings.misses) },
     some('evictions', result.evictions),
@@ -82,8 +79,9 @@ export function rowsOf(result: SoakResult, options: SoakOptions): Row[] {
     none('failed assertions', selfChecks.failures),
     none('leaks', result.leaks.length),
     none('failed calls', failed),
-    none('retried HTTP requests', findings.httpRetries),
-    none('retryable Redis errors', findings.retryableReplies),
+    none('retried HTTP requests', retries('HTTP')),
+    none('retryable Redis errors', retries('Redis')),
+    { name: 'errors excused by waits for a CPU', value: String(findings.retries.length - unexcused.length) },
     none('stale values', stale),
     none('resurrected or expired values', resurrected + expired),
     none('foreign or corrupt values', foreign + corrupt),
@@ -91,16 +89,8 @@ export function rowsOf(result: SoakResult, options: SoakOptions): Row[] {
     some('messages published', result.messages.published),
     none('reordered or silently lost messages', result.messages.wrong),
     none('misses of reserved entries', lost),
-    {
-      name: 'peak RSS by node, MiB',
-      value: listOf(peaks, 0),
-      ...requiredIf(isStrict || hasProc, `at most ${listOf(boundsMiB, 0)}`, areAtMost(excessesMiB, 0)),
-    },
-    {
-      name: 'RSS growth in the second half, MiB',
-      value: listOf(growths, 1),
-      ...requiredIf(judgesGrowth(options), `at most ${growthMaxMiB.toFixed(1)}`, areAtMost(growths, growthMaxMiB)),
-    },
+    ...peakRowsOf(result.peaks, options),
+    ...growthRowsOf(steady, options),
     {
       name: 'cores used in the second half',
       value: listOf(
@@ -120,13 +110,64 @@ export function rowsOf(result: SoakResult, options: SoakOptions): Row[] {
 
 export function tableOf(rows: readonly Row[]): string {
   const line = ({ name, value, requirement = '', status = '' }: Omit<Row, 'status'> & { status?: string }): string =>
-    `${name.padEnd(36)}${value.padEnd(22)}${requirement.padEnd(15)} ${status}`.trimEnd()
+    `${name.padEnd(36)}${value.padEnd(22)}${requirement.padEnd(27)} ${status}`.trimEnd()
   return [{ name: 'measurement', value: 'result', requirement: 'requirement' }, ...rows].map(line).join('\n')
 }
 
-/** Returns whether there are measurements, and none exceeds the bound. */
-function areAtMost(numbers: readonly number[], bound: number): boolean {
-  return numbers.length > 0 && Math.max(...numbers) <= bound
+/** Returns the rows for the peaks. Each shows, for each node, the process that came closest to its bound. */
+function peakRowsOf(processes: readonly Peaks[], options: SoakOptions): Row[] {
+  const memoryOf = ({ index }: Peaks): number => nodeSizeOf(options, index).bytes
+  const rowOf = (name: string, applies: boolean, measure: (peaks: Peaks) => { peak: number; bound: number }): Row => {
+    const closest: { peak: number; bound: number }[] = []
+    for (const peaks of processes) {
+      const { peak, bound } = measure(peaks)
+      const other = closest[peaks.index]
+      if (other === undefined || peak - bound > other.peak - other.bound) closest[peaks.index] = { peak, bound }
+    }
+    // A peak of 0 means that the measurement is broken, because the load uses every account.
+    const isMet = closest.length > 0 && closest.every(({ peak, bound }) => peak > 0 && peak <= bound)
+    const [peaks, bounds] = [closest.map(({ peak }) => peak), closest.map(({ bound }) => bound)]
+    return { name, value: mebibytesOf(peaks), ...requiredIf(applies, `at most ${mebibytesOf(bounds)}`, isMet) }
+  }
+  return [
+    ...accountNames.map((account) =>
+      rowOf(`peak of ${account} account, MiB`, true, (peaks) => ({
+        peak: peaks.accountBytes[account],
+        bound: accountBoundsOf(memoryOf(peaks), peaks.connections, options.largestBytes)[account],
+      })),
+    ),
+    rowOf('peak RSS by node, MiB', options.isStrict || hasProc, (peaks) => ({
+      peak: peaks.rssBytes ?? 0,
+      bound: containerBytesFor(memoryOf(peaks), peaks.connections),
+    })),
+  ]
+}
+
+/** Returns the rows for growth. Live memory shows a leak of objects or buffers, and RSS also one of native memory. */
+function growthRowsOf(steady: SoakResult['steady'], options: SoakOptions): Row[] {
+  const bound = growthBytesMaxOf(options.memoryBytes)
+  const rowOf = (name: string, field: keyof Collected): Row => {
+    const growths = steady.map(({ collected }) => growthOf(collected.map((each) => each[field])))
+    const isMet = growths.length > 0 && growths.every((growth) => growth <= bound)
+    const requirement = `at most ${mebibytesOf([bound])}`
+    return { name, value: mebibytesOf(growths), ...requiredIf(judgesGrowth(options), requirement, isMet) }
+  }
+  return [rowOf('growth of live memory, MiB', 'liveBytes'), rowOf('growth of collected RSS, MiB', 'rssBytes')]
+}
+
+function always(isMet: boolean): 'ok' | 'FAILED' {
+  return isMet ? 'ok' : 'FAILED'
+}
+
+function requiredIf(applies: boolean, requirement: string, isMet: boolean): Partial<Row> {
+  return applies ? { requirement, status: always(isMet) } : {}
+}
+
+function mebibytesOf(sizes: readonly number[]): string {
+  return listOf(
+    sizes.map((bytes) => bytes / 2 ** 20),
+    1,
+  )
 }
 
 function listOf(numbers: readonly number[], digits: number): string {

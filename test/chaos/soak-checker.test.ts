@@ -3,7 +3,9 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import type { Cache } from '@ringhold/sdk'
 import { type Caller, CheckedCache } from '#chaos/soak/checked-cache.js'
-import { Findings, RetryableReply } from '#chaos/soak/findings.js'
+import type { WaitSample } from '#chaos/soak/cpu-waits.js'
+import { Findings, type Retry, RetryableReply } from '#chaos/soak/findings.js'
+import { accountBoundsOf, accountNames, type Collected, type Peaks, steadyPeriodOf } from '#chaos/soak/memory.js'
 import {
   expiryToleranceMs,
   lateEffectMs,
@@ -12,10 +14,10 @@ import {
   type Result,
   type SoakOperation,
 } from '#chaos/soak/model.js'
+import { lastReportIn, reportSuffix, withoutReports } from '#chaos/soak/probe-reports.js'
 import { Random } from '#chaos/soak/random.js'
 import { RedisCache } from '#chaos/soak/redis-cache.js'
 import { RedisClient } from '#chaos/soak/redis-client.js'
-import { growthMiB, steadyPeriodOf } from '#chaos/soak/resources.js'
 import type { SoakOptions, SoakResult } from '#chaos/soak/run.js'
 import { decodeValue, encodeValue, valueBytesMax } from '#chaos/soak/values.js'
 import { rowsOf } from '#chaos/soak/verdict.js'
@@ -243,31 +245,50 @@ test('a crash does not excuse an unknown outcome on a Redis connection that stay
   const findings = Object.assign(new Findings(), { isNodeKilled: true })
   const reply = '-ERR an earlier attempt may have executed this write. The command may have taken effect.'
   findings.addFailure('set', new RetryableReply(reply))
-  t.strictSame([findings.unknownOutcomes, findings.unknownReplies], [0, 1])
+  t.strictSame([findings.unknownOutcomes, findings.retries.map(({ kind }) => kind)], [0, ['unknown outcome']])
 })
 
-test('a broken promise fails every run, and slowness fails only a strict one', async (t) => {
-  const options = { memoryBytes: 64 * 2 ** 20, deletesPerSecond: 10, tagsPerSecond: 0 } as SoakOptions
-  const failedRows = (changes: Partial<SoakResult>, durationMs = 180_000): number[] => {
-    const result: SoakResult = {
-      ...{
-        findings: new Findings(),
-        abortedBy: undefined,
-        crashes: 0,
-        leaks: [],
-        evictions: 1,
-        redisKeys: 3,
-        logs: [],
-      },
-      messages: { published: 1, wrong: 0 },
-      ...{ completed: new Map([['deletes', 10]]), loadMs: 1_000, peakMiB: new Map([['node-1', 200]]) },
-      ...{ restartsMs: { loaded: [2], idle: [1], killed: [1] }, steady: [{ growthMiB: 0, cores: 1 }] },
-      ...changes,
-    }
-    result.findings.hits++
-    const rows = [false, true].map((isStrict) => rowsOf(result, { ...options, durationMs, isStrict }))
-    return rows.map((each) => each.filter(({ status }) => status === 'FAILED').length)
+const MiB = 2 ** 20
+const usualPeaks: Peaks = {
+  index: 0,
+  rssBytes: 200 * MiB,
+  accountBytes: { input: MiB, output: MiB, replication: MiB, retained: MiB },
+  connections: 64,
+}
+
+/** Returns the names of the rows that fail in a good run with these changes. */
+function failures(changes: Partial<SoakResult>, changedOptions: Partial<SoakOptions> = {}): string[] {
+  const sizes = { memoryBytes: 64 * MiB, largestBytes: 8 * MiB }
+  const options = { ...sizes, durationMs: 720_000, deletesPerSecond: 10, tagsPerSecond: 0, ...changedOptions }
+  const result: SoakResult = {
+    findings: new Findings(),
+    abortedBy: undefined,
+    crashes: 0,
+    leaks: [],
+    evictions: 1,
+    redisKeys: 3,
+    logs: [],
+    messages: { published: 1, wrong: 0 },
+    completed: new Map([['deletes', 10]]),
+    loadMs: 1_000,
+    peaks: [usualPeaks],
+    restartsMs: { loaded: [2], idle: [1], killed: [1] },
+    steady: steadyWith('rssBytes', [0, 0, 0]),
+    cpuWaits: [],
+    ...changes,
   }
+  result.findings.hits++
+  return rowsOf(result, options as SoakOptions).flatMap(({ name, status }) => (status === 'FAILED' ? name : []))
+}
+
+/** Returns the steady period of a node in which only one figure changes. */
+function steadyWith(field: keyof Collected, mebibytes: number[]): SoakResult['steady'] {
+  return [{ collected: mebibytes.map((each) => ({ rssBytes: 0, liveBytes: 0, [field]: each * MiB })), cores: 1 }]
+}
+
+test('a broken promise fails every run, and slowness fails only a strict one', async (t) => {
+  const failedRows = (changes: Partial<SoakResult>, durationMs = 180_000): number[] =>
+    [false, true].map((isStrict) => failures(changes, { durationMs, isStrict }).length)
   t.strictSame(failedRows({}), [0, 0])
   for (const kind of Object.keys(new Findings().counts) as (keyof Findings['counts'])[]) {
     const findings = new Findings()
@@ -278,7 +299,7 @@ test('a broken promise fails every run, and slowness fails only a strict one', a
   findings.addFailure('get', new RetryableReply('overloaded'))
   t.strictSame(failedRows({ findings }), [1, 1])
   const retried = new Findings()
-  retried.addHttpRetry('GET', 'overloaded')
+  retried.addHttpRetry('GET', 'overloaded', 0)
   t.strictSame(failedRows({ findings: retried }), [1, 1])
   t.strictSame(failedRows({ evictions: 0 }), [1, 1])
   t.strictSame(failedRows({ completed: new Map([['deletes', 0]]) }), [1, 1])
@@ -286,13 +307,81 @@ test('a broken promise fails every run, and slowness fails only a strict one', a
   t.strictSame(failedRows({ crashes: 1 }), [1, 1])
   t.strictSame(failedRows({ leaks: ['node-1 pool: 4096 bytes'] }), [1, 1])
   t.strictSame(failedRows({ abortedBy: 'a restart did not end' }), [1, 1])
-  t.strictSame(failedRows({ peakMiB: new Map([['node-1', 214]]) }), [1, 1])
   t.strictSame(failedRows({ loadMs: 2_000 }), [0, 1])
   t.strictSame(failedRows({ restartsMs: { loaded: [60_001], idle: [1], killed: [1] } }), [0, 1])
-  const growing = [150, 155, 160].map((rssMiB) => ({ atMs: 0, rssMiB, peakMiB: rssMiB, cpuMs: 0 }))
-  const steady = [{ growthMiB: growthMiB(growing), cores: 1 }]
+  const steady = steadyWith('rssBytes', [150, 155, 160])
   t.strictSame(failedRows({ steady }, 599_999), [0, 1])
   t.strictSame(failedRows({ steady }, 600_000), [1, 1], 'growth fails every run of ten minutes')
+})
+
+test("every process must keep its RSS within the manual's formula, for its own memory and connections", async (t) => {
+  const rss = (mebibytes: number, changes?: Partial<Peaks>, isUnequal = false) => {
+    const peaks = [usualPeaks, { ...usualPeaks, rssBytes: mebibytes * MiB, ...changes }, usualPeaks]
+    return failures({ peaks }, { isStrict: true, isUnequal })
+  }
+  const failed = ['peak RSS by node, MiB']
+  t.strictSame([rss(302.5), rss(302.7)], [[], failed])
+  t.strictSame([rss(297.5, { connections: 0 }), rss(297.7, { connections: 0 })], [[], failed])
+  t.strictSame([rss(376.1, { index: 1 }, true), rss(376.3, { index: 1 }, true)], [[], failed])
+})
+
+test('an account fails the run one byte above its bound, and if it was not measured', async (t) => {
+  const bounds = accountBoundsOf(64 * MiB, 64, 8 * MiB)
+  t.strictSame(bounds, { input: 47 * MiB, output: 47 * MiB, replication: 46 * MiB, retained: 25 * MiB + 65_536 })
+  for (const account of accountNames) {
+    const peak = (bytes: number) =>
+      failures({ peaks: [{ ...usualPeaks, accountBytes: { ...bounds, [account]: bytes } }] })
+    const failed = [`peak of ${account} account, MiB`]
+    t.strictSame([peak(bounds[account]), peak(bounds[account] + 1), peak(0)], [[], failed, failed])
+  }
+  t.equal(failures({ peaks: [] }, { isStrict: true }).length, accountNames.length + 1)
+})
+
+test('a leak counts as growth, but requests in flight do not', async (t) => {
+  const rows = { liveBytes: 'growth of live memory, MiB', rssBytes: 'growth of collected RSS, MiB' }
+  for (const field of ['liveBytes', 'rssBytes'] as const) {
+    const growth = (...mebibytes: number[]) => failures({ steady: steadyWith(field, mebibytes) })
+    t.strictSame(growth(100, 100, 100, 100, 116, 108, 124, 100, 116), [])
+    t.strictSame(growth(100, 117, 119, 105, 106, 107, 109, 110, 112), [rows[field]])
+  }
+  t.strictSame(failures({ steady: [] }), Object.values(rows))
+})
+
+test('a retryable error is excused only if one node has waited for a CPU during most of the attempt', async (t) => {
+  /** Returns ten seconds of samples. Each node waits for its share of the time between `fromMs` and `toMs`. */
+  const waits = (shares: number[], fromMs = 0, toMs = 10_000): WaitSample[] =>
+    Array.from({ length: 101 }, (_, index) => {
+      const spanMs = Math.max(0, Math.min(index * 100, toMs) - fromMs)
+      return { atMs: index * 100, waitedMs: new Map(shares.map((share, pid) => [pid, 60_000 + share * spanMs])) }
+    })
+  const cases: [name: string, attemptMs: number, cpuWaits: WaitSample[], isExcused: boolean][] = [
+    ['a starved node', 3_000, waits([0.1, 0.9, 0.1]), true],
+    ['a node that gets no CPU for two seconds', 3_000, waits([1], 5_000, 7_000), true],
+    ['a busy machine', 3_000, waits([0.4, 0.4, 0.4]), false],
+    ['a wait before the attempt', 3_000, waits([1], 0, 5_000), false],
+    ['a wait after the attempt', 3_000, waits([1], 8_000), false],
+    ['a wait that is too short for a timeout', 600, waits([0.7]), false],
+    ['an immediate refusal', 10, waits([1]), false],
+    ['an immediate refusal between distant samples', 10, waits([1]).filter(({ atMs }) => atMs % 2_000 === 0), false],
+    ['a system without /proc', 3_000, waits([]), false],
+  ]
+  const rows: [Retry['kind'], string][] = [
+    ['HTTP', 'retried HTTP requests'],
+    ['Redis', 'retryable Redis errors'],
+    ['unknown outcome', 'other unknown Redis outcomes'],
+  ]
+  for (const [name, attemptMs, cpuWaits, isExcused] of cases) {
+    const findings = new Findings()
+    for (const [kind] of rows)
+      findings.retries.push({ kind, beganMs: 5_000, endedMs: 5_000 + attemptMs, description: '' })
+    t.strictSame(failures({ findings, cpuWaits }).sort(), isExcused ? [] : rows.map(([, row]) => row).sort(), name)
+  }
+})
+
+test("a probe's last complete report counts, and its reports stay out of the logs", async (t) => {
+  const stderr = `ions":1}${reportSuffix}\nan error\n{"collections":2}${reportSuffix}\n`
+  t.strictSame(lastReportIn(`${stderr}{"coll`), { collections: 2 })
+  t.equal(withoutReports(stderr), 'an error\n')
 })
 
 test('a long run measures growth for half of its duration, after the restarted node has warmed up', async (t) => {
