@@ -126,7 +126,7 @@ test('a shell block runs `ringhold` only after its page has shown how to get the
 
 test('the manual calls the CLI as `ringhold`, and never through npx', async (t) => {
   // In a folder without the CLI, npx would download a package of that name, which need not be ours.
-  for (const page of userPages)
+  for (const page of pages.filter((name) => !/^(docs\/internals\/|CHANGELOG)/.test(name)))
     t.notMatch(readFileSync(join(root, page), 'utf8'), /npx\s+(-\S+\s+)*@?ringhold/, `${page}: write ringhold`)
 })
 

@@ -119,10 +119,12 @@ class Application {
   }
 }
 
-async function runScript(t: Test): Promise<void> {
+async function runScript(t: Test, afterRead?: (key: string) => Promise<unknown>): Promise<void> {
   const connect = async (options: RingholdOptions) => {
     const client = await Ringhold.connect({ ...options, timeoutMs: patienceMs, connectTimeoutMs: patienceMs })
     t.teardown(() => client.destroy())
+    const getBytes = client.getBytes.bind(client)
+    client.getBytes = (key) => getBytes(key).finally(() => afterRead?.(key))
     return client
   }
   await AsyncFunction('Ringhold', 'isDeepStrictEqual', withAddresses(script))({ connect }, isDeepStrictEqual)
@@ -177,4 +179,11 @@ test('the script removes stale values and partial collections, and keeps complet
   await runScript(t)
   t.strictSame([await target.exportEntry('stale'), await target.has('partial')], [undefined, false])
   t.strictSame(await target.getMany(['complete', 'k'.repeat(600)]), [{ chair: '1' }, 'long key'])
+})
+
+test('the script removes a deleted session that the application touches during the comparison', async (t) => {
+  await Promise.all([source.clear(), target.clear()])
+  await target.set('session', 'logged out')
+  await runScript(t, (key) => target.touch(key, { ttlMs: 60_000 }))
+  t.equal(await target.get('session'), undefined)
 })
