@@ -97,7 +97,8 @@ test('a skipped step is not recorded as passed', async (t) => {
 
 test('a run with changed code or a changed step is not recorded, and cannot be resumed', async (t) => {
   const { run, recorded, folder } = checkout(t)
-  t.match(run('release next', { SOAK_DURATION: '1s' }), { status: 0, stdout: /this run is not recorded/ })
+  for (const name of ['SOAK_DURATION', 'SEED', 'BUGS', 'SIM_COUNT', 'RESP_RUNS', 'BACKUP_SEEDS'])
+    t.match(run('release next', { [name]: '1' }), { status: 0, stdout: /this run is not recorded/ }, name)
   t.match(run('release next', { DURING: 'touch new.ts' }), { status: 0, stdout: /the checkout has changed/ })
   t.match(run('release --resume next'), { status: 2, stderr: /--resume is not possible/ })
   t.equal(recorded(), '')
