@@ -23,8 +23,8 @@ main() {
   fi
   if ! command -v docker >/dev/null || ! has_compose; then install_engine; fi
   docker info >/dev/null 2>&1 || start_engine
-  docker image inspect "$base_image" >/dev/null 2>&1 ||
-    pull_base_image ||
+  pull_base_image ||
+    docker image inspect "$base_image" >/dev/null 2>&1 ||
     make_base_image
   echo "engine $(docker version --format '{{.Server.Version}}'), $base_image with Node $(docker run --rm "$base_image" node --version)"
 }
@@ -34,7 +34,8 @@ pull_base_image() {
   local node locked
   node=$(node "$(dirname "$0")/image-node.js") || return
   locked=node:$("$node" -p process.versions.node)-${base_image#*-}
-  timeout "$pull_seconds_max" docker pull --quiet "$locked" 2>/dev/null && docker tag "$locked" "$base_image"
+  docker image inspect "$locked" >/dev/null 2>&1 || timeout "$pull_seconds_max" docker pull --quiet "$locked" 2>/dev/null || return
+  docker tag "$locked" "$base_image"
 }
 
 has_compose() {
