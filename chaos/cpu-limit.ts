@@ -9,6 +9,7 @@
  * nodes for so long that they fence themselves, which a real quota does not do.
  */
 import { once } from 'node:events'
+import { accessSync } from 'node:fs'
 import { Worker } from 'node:worker_threads'
 import type { NodeProcess } from '#support/node-process.js'
 import type { CpuQuota } from './cpu-limit-worker.ts'
@@ -28,6 +29,8 @@ export class CpuLimit {
   readonly #enforcing: Promise<unknown>
 
   constructor(nodes: readonly NodeProcess[], share: number) {
+    // The worker would take a missing file for a process that has exited, and limit nothing.
+    accessSync('/proc/self/schedstat')
     const pids = nodes.map(({ child }) => child.pid as number)
     this.#quota = {
       pids,

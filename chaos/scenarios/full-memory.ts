@@ -17,7 +17,7 @@ export const fullMemory: Scenario = {
   title: 'a fleet at its memory limit takes writes, then one node is killed',
   async play(stage) {
     const fleet = await stage.fleet({ size: 5, memory: '16MiB' })
-    // On a slow machine, the calls take longer, but the fleet gets the same writes and reads.
+    // On a slow machine, the calls take longer, but none may fail.
     const client = await stage.client(fleet.urls, { timeoutMs: patienceMs })
     const value = 'v'.repeat(valueChars)
     // Write twice as much data as five 16 MiB nodes can hold with two copies.
@@ -40,6 +40,8 @@ export const fullMemory: Scenario = {
     await Promise.all([load.stop(), reading.stop()])
     const writes = client.operations.filter(({ kind, result }) => kind === 'set' && result === 'done')
     const written = writes.reduce((sum, write) => sum + (write.value?.length ?? 0), 0)
+    const refused = client.operations.filter(({ kind }) => kind === 'set').length - writes.length
+    stage.check('the full fleet accepts every write', writes.length > 0 && refused === 0, { refused })
     const repaired = (await repairBytes(fleet)) - before
     // The nodes compare digests at fixed intervals, so a machine that needs longer for the writes sends more of them.
     const due = Math.round(((performance.now() - begunMs) / 1_000) * writesPerSecond * valueChars)

@@ -45,7 +45,7 @@ export interface SoakResult {
   /** The number of published messages, and of those that a subscriber got twice, out of order, or lost without a gap. */
   messages: { readonly published: number; readonly wrong: number }
   readonly restartsMs: { readonly loaded: number[]; readonly idle: number[]; readonly killed: number[] }
-  /** The peaks of each process that has reported. */
+  /** The peaks of each process. */
   readonly peaks: Peaks[]
   /** Each node's memory after forced collections, and its mean CPU use, in the second half, which has no restarts. */
   steady: { readonly collected: readonly Collected[]; readonly cores: number }[]
@@ -295,7 +295,8 @@ export class SoakRun {
     this.#ended.abort()
     this.#resources.stop()
     this.#waits.stop()
-    result.cpuWaits = this.#waits.samples
+    // A strict run has an idle machine, so it excuses nothing.
+    if (!this.#options.isStrict) result.cpuWaits = this.#waits.samples
     result.crashes = this.#fleet.unexpectedExits.length
     result.findings.close()
     const stopped = Promise.all([this.#stopLoad(), this.#publishing?.stop()])
@@ -304,13 +305,13 @@ export class SoakRun {
     await stopped
     for (const node of this.#fleet.processes) {
       const report = lastReportIn(node.stderr)
-      if (report === undefined) continue
       const peakMiB = this.#resources.samples.get(node)?.at(-1)?.peakMiB
       result.peaks.push({
         index: this.#fleet.nodes.findIndex((each) => each?.name === node.name),
         rssBytes: peakMiB === undefined ? undefined : peakMiB * 2 ** 20,
-        accountBytes: report.peakBytes,
-        connections: report.peakConnections,
+        // A node that has never reported fails the run, because its peaks are 0.
+        accountBytes: report?.peakBytes ?? { input: 0, output: 0, replication: 0, retained: 0 },
+        connections: report?.peakConnections ?? 0,
       })
     }
     for (const { name, child, output: rawOutput, endedByItself } of this.#fleet.processes) {
