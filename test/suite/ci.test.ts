@@ -71,6 +71,7 @@ test('the hosted workflow runs the release steps for a tag, and all steps otherw
 
 test('an unknown step is refused before any step runs', async (t) => {
   t.match(ci('lint'), { status: 2, stdout: /^$/, stderr: /the argument "lint" is unknown/ })
+  t.match(ci('--help'), { status: 0, stdout: /\.ci\/run release --resume/ })
   t.match(ci('shard', '4/3'), { status: 2, stdout: /^$/, stderr: /there is no shard "4\/3"/ })
   t.match(ci('steps', 'daily'), { status: 2, stdout: /^$/, stderr: /there is no list "daily"/ })
   t.match(ci('release', 'k6', 'sock'), { status: 2, stdout: /^$/, stderr: /there is no step "sock"; use packages / })
@@ -82,7 +83,7 @@ test('--resume repeats the steps whose latest run on this commit has not passed'
   t.equal(recorded(), 'next passed;limits failed;')
   const resumed = () => run('release --resume next limits backup').steps
   t.strictSame(resumed(), ['limits', 'backup'])
-  t.strictSame(resumed(), [])
+  t.match(run('release --resume next limits backup'), { status: 0, stdout: /^(ci: already done: .*\n){3}$/ })
   run('weekly next', { FAILS: 'next' })
   t.strictSame(resumed(), ['next'])
   commit()
