@@ -18,7 +18,7 @@ import { Fleet } from '../fleet.ts'
 import { type Listener, type Published, type Publishing, publishNumbers, sdkListener } from '../numbered-messages.ts'
 import { type WaitSample, WaitSampler } from './cpu-waits.ts'
 import { Findings } from './findings.ts'
-import { type Collected, type GrowthOptions, type Peaks, steadyPeriodOf } from './memory.ts'
+import { type Collected, type GrowthOptions, type Peaks, steadyPeriodOf, youngestIndex } from './memory.ts'
 import { nodeSizeOf, type SizeOptions } from './node-sizes.ts'
 import { Pacer } from './pacer.ts'
 import { collect, lastReportIn, probeUrl, withoutReports } from './probe-reports.ts'
@@ -165,7 +165,7 @@ export class SoakRun {
     findings.isNodeKilled = false
     const recoveredAtMs = performance.now()
     await reach(0.34)
-    restartsMs.loaded.push(await this.#restart(1, 'SIGTERM'))
+    restartsMs.loaded.push(await this.#restart(youngestIndex, 'SIGTERM'))
     const { fromMs, toMs } = steadyPeriodOf(this.#options, performance.now() - beganMs)
     await reach(fromMs / durationMs)
     await this.#measureSteadyPeriod(toMs - fromMs)

@@ -12,6 +12,7 @@ import {
   growthOf,
   judgesGrowth,
   type Peaks,
+  youngestIndex,
 } from './memory.ts'
 import { nodeSizeOf } from './node-sizes.ts'
 import { median } from './resources.ts'
@@ -146,13 +147,17 @@ function peakRowsOf(processes: readonly Peaks[], options: SoakOptions): Row[] {
 /** Returns the rows for growth. Live memory shows a leak of objects or buffers, and RSS also one of native memory. */
 function growthRowsOf(steady: SoakResult['steady'], options: SoakOptions): Row[] {
   const bound = growthBytesMaxOf(options.memoryBytes)
-  const rowOf = (name: string, field: keyof Collected): Row => {
-    const growths = steady.map(({ collected }) => growthOf(collected.map((each) => each[field])))
+  const rowOf = (name: string, field: keyof Collected, nodes: typeof steady): Row => {
+    const growths = nodes.map(({ collected }) => growthOf(collected.map((each) => each[field])))
     const isMet = growths.length > 0 && growths.every((growth) => growth <= bound)
     const requirement = `at most ${mebibytesOf([bound])}`
     return { name, value: mebibytesOf(growths), ...requiredIf(judgesGrowth(options), requirement, isMet) }
   }
-  return [rowOf('growth of live memory, MiB', 'liveBytes'), rowOf('growth of collected RSS, MiB', 'rssBytes')]
+  const older = steady.filter((_, index) => index !== youngestIndex)
+  return [
+    rowOf('growth of live memory, MiB', 'liveBytes', steady),
+    rowOf('growth of collected RSS, MiB', 'rssBytes', older),
+  ]
 }
 
 function always(isMet: boolean): 'ok' | 'FAILED' {

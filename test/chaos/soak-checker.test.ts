@@ -347,6 +347,14 @@ test('a leak counts as growth, but requests in flight do not', async (t) => {
   t.strictSame(failures({ steady: [] }), Object.values(rows))
 })
 
+test('only the node that has restarted last may still grow, and only in RSS', async (t) => {
+  const flat = steadyWith('rssBytes', [100, 100, 100])
+  const growing = (field: 'liveBytes' | 'rssBytes', index: number) =>
+    failures({ steady: [0, 1, 2].flatMap((at) => (at === index ? steadyWith(field, [100, 105, 110]) : flat)) }).length
+  t.strictSame([growing('rssBytes', 0), growing('rssBytes', 1), growing('rssBytes', 2)], [1, 0, 1])
+  t.equal(growing('liveBytes', 1), 1)
+})
+
 test('a retryable error is excused only if one node has waited for a CPU during most of the attempt', async (t) => {
   /** Returns ten seconds of samples. Each node waits for its share of the time between `fromMs` and `toMs`. */
   const waits = (shares: number[], fromMs = 0, toMs = 10_000): WaitSample[] =>
