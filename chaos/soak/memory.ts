@@ -35,8 +35,8 @@ const growthFromMs = 10 * 60_000
 /** A restarted node grows by about 25 MiB in this time, while V8 compiles its code and its buffer pool fills. */
 const restartWarmUpMs = 4 * 60_000
 /**
- * The index of the node that restarts last. On a slow machine, its RSS is still rising to that of the others after that
- * time. They show a leak of native memory just as well, so only they are checked for it.
+ * The index of the node that restarts last. Its RSS growth is not checked, because on a slow machine it still warms up
+ * after `restartWarmUpMs`. A leak of native memory shows on the other nodes too.
  */
 export const youngestIndex = 1
 /** The allowed growth, as a fraction of the allowed RSS. It is 8.3 MiB for a node of 64 MiB. */
