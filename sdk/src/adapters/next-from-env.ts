@@ -5,6 +5,7 @@ import { badOption } from '../protocol/bad-option.ts'
 import { cacheComponentsHandler, cacheHandler } from './next.ts'
 import { isBuilding, optionsVariable, recordedOptions } from './next-build.ts'
 import { cacheNamesOf, type WithRingholdOptions } from './next-config.ts'
+import { warningsOf } from './warnings.ts'
 
 /** Marks a process that has logged its error. Next.js bundles a second copy of this file into proxy.js. */
 const hasLogged = Symbol.for('ringhold.next.hasLogged')
@@ -23,6 +24,8 @@ function configuredCaches(options: WithRingholdOptions | undefined) {
     throw badOption('the build output lacks the options of `withRinghold`; build again, or set RINGHOLD_NEXT_NAME')
   const names = cacheNamesOf(override ?? options?.name, 'RINGHOLD_NEXT_NAME')
   const client = Ringhold.fromEnv()
+  // The application cannot listen to this client, which would otherwise keep quiet about an outage or a wrong address.
+  client.on('error', warningsOf('the Next.js cache'))
   return { pages: client.cache(names.pages), components: client.cache(names.components) }
 }
 

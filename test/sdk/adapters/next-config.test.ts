@@ -8,6 +8,7 @@ import { buildSync } from 'esbuild'
 import { createTestFleet } from '#node/testing/test-fleet.js'
 import { withRinghold } from '#sdk/adapters/next.js'
 import { Ringhold } from '#sdk/index.js'
+import { freePorts } from '#support/free-ports.js'
 import { test } from '#tap'
 
 interface Config {
@@ -114,12 +115,14 @@ test("a standalone server takes its build's name, unless its variable overrides 
     store('own-name', { ...server, RINGHOLD_NEXT_NAME: 'n'.repeat(53) }),
     store('bad-name', { ...server, RINGHOLD_NEXT_NAME: 'Staging' }),
     store('no-nodes', { ...server, RINGHOLD_NODES: '' }),
+    store('outage', { ...server, RINGHOLD_NODES: `http://127.0.0.1:${await freePorts(1)}` }),
   ])
   t.match(logs, [
     /^$/,
     /^$/,
     /^Ringhold.*RINGHOLD_NEXT_NAME.*"Staging".*\n$/,
     /^Ringhold.*RINGHOLD_NODES is not set.*\n$/,
+    /RingholdWarning: the Next.js cache failed: .*127.0.0.1/,
   ])
   const stored: Record<string, string[]> = {}
   for (const name of ['pages', 'shop-pages', `${'n'.repeat(53)}-pages`])
