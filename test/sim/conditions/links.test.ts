@@ -123,7 +123,7 @@ test('a newcomer names a member from which it could not claim ring tokens, and e
 })
 
 test('of two newcomers that cannot reach each other, exactly one enters the ring', async (t) => {
-  underSeeds(t, 2, (seed, say) => {
+  const scenario = (seed: number, say: (rule: string) => string) => {
     for (const fault of ['cuts', 'firewalls', 'narrowLinks'] as const) {
       for (const hasWaited of [false, true]) {
         const fleet = runningFleet(['node-1', 'node-2'], { seed })
@@ -146,7 +146,10 @@ test('of two newcomers that cannot reach each other, exactly one enters the ring
         )
       }
     }
-  })
+  }
+  underSeeds(t, 2, scenario)
+  // With this seed, the broadcasts about both newcomers end while they count as gone.
+  scenario(12, (rule) => `${rule} (SIM_SEED=12)`)
 })
 
 test('a newcomer with a fault of its own keeps no other newcomer out', async (t) => {

@@ -136,7 +136,7 @@ export class IndirectProber {
     const ownDeadlineMs = Math.min(deadlineMsMax, deadlineMs * shareOfDeadline)
     const message = seniority
       ? { ...this.#builder.bare(), seniority }
-      : this.#builder.gossip(target.name, [target.name])
+      : this.#builder.gossip(target.name, [target.name, ...this.#joiningPeersFor(probe)])
     const sent = this.#core.send(target.peer, message, done, ownDeadlineMs)
     if (!sent) {
       this.#inFlight--
@@ -149,6 +149,16 @@ export class IndirectProber {
     const kept = this.#undelivered.get(instance)
     this.#undelivered.delete(instance)
     return kept && this.#core.now < kept.until ? kept.seniority : undefined
+  }
+
+  /**
+   * Returns the joining nodes if a probe is a link test. A newcomer must test its links to them too, and their
+   * broadcasts may have ended while it counted as gone.
+   */
+  #joiningPeersFor({ from, target }: Probe): string[] {
+    if (from.name !== target.name || from.status !== 'joining') return []
+    const { memberList } = this.#core
+    return [...memberList.live].filter((name) => memberList.livePeer(name)?.status === 'joining')
   }
 
   #keep(seniority: Seniority): void {
