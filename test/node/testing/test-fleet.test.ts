@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createServer, Socket } from 'node:net'
 import { join } from 'node:path'
-import { Worker } from 'node:worker_threads'
+import { setEnvironmentData, Worker } from 'node:worker_threads'
 import { lineOf } from '@ringhold/cache-node/tokens'
 import { createTestFleet, type TestFleetOptions } from '#node/testing/test-fleet.js'
 import { Ringhold } from '#sdk/index.js'
@@ -136,4 +136,33 @@ test('after a crash of all nodes, each returns on those of its ports that are fr
   t.strictSame([fleet.nodes, fleet.redisUrls['node-1']], [nodes, redisUrls['node-1']])
   t.not(fleet.redisUrls['node-2'], redisUrls['node-2'])
   await until(async () => (await cache.set('key', 1)).stored, 'the client has reconnected')
+})
+
+test('a node returns although its port is taken between the check and its start', {
+  timeout: 5 * patienceMs,
+}, async (t) => {
+  // In a marked thread, the server with which the thread checks the port stays open.
+  const folder = t.testdir({
+    'keep-port.cjs': `if (require('node:worker_threads').getEnvironmentData('keepsPort')) {
+      const { prototype } = require('node:net').Server
+      const { close } = prototype
+      prototype.close = (done) => ((prototype.close = close), done())
+    }`,
+  })
+  const NODE_OPTIONS = `--require ${JSON.stringify(join(folder, 'keep-port.cjs'))}`
+  await using fleet = await createTestFleet({ nodes: 1, env: { NODE_OPTIONS } })
+  await fleet.kill('node-1')
+  setEnvironmentData('keepsPort', true)
+  const started = fleet.start('node-1')
+  setEnvironmentData('keepsPort', false)
+  await started
+  t.equal((await fetch(`${fleet.urls[0]}/readyz`)).status, 200)
+})
+
+test('closing a fleet during a restart leaves no node running', async (t) => {
+  const fleet = await createTestFleet({ nodes: 1 })
+  t.teardown(() => fleet.close())
+  await fleet.kill('node-1')
+  await Promise.all([t.rejects(fleet.start('node-1'), { code: 'RINGHOLD_INTERNAL' }), fleet.close()])
+  t.strictSame(fleet.urls, [])
 })

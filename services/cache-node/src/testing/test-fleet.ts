@@ -121,14 +121,14 @@ export class TestFleet {
     if (this.#threads.has(name) || this.#starting.has(name)) throw badOption(`${name} is already running`)
     const seeds = [...this.#threads.values()].map(({ urls }) => urls.peer).join()
     const env = { ...defaultEnv, ...this.#env, RINGHOLD_NAME: name, RINGHOLD_SEEDS: seeds }
-    const workerData: ThreadData = { ports: this.#ports.get(name) ?? {}, advancedMs: this.#advancedMs }
-    // Clear `execArgv` so that the nodes do not inherit the test runner's loader hooks.
-    const worker = new Worker(new URL('./thread.js', import.meta.url), { env, workerData, execArgv: [] })
-    this.#starting.set(name, worker)
-    const listening = nextMessage(worker)
+    const listening = this.#launch(name, env).catch((error: unknown) => {
+      // Another socket can take a former port after the thread has found it free. A second thread checks it again.
+      if (this.#ports.has(name) && this.#starting.has(name)) return this.#launch(name, env)
+      throw error
+    })
     if (seeds === '') this.#founding = listening
     try {
-      const urls = (await listening) as Thread['urls']
+      const { worker, urls } = await listening
       this.#threads.set(name, { worker, urls })
       this.#ports.set(name, { RINGHOLD_PORT: Number(new URL(urls.client).port), RINGHOLD_RESP_PORT: urls.respPort })
     } finally {
@@ -136,6 +136,15 @@ export class TestFleet {
       this.#starting.delete(name)
     }
     await this.#waitForConvergence()
+  }
+
+  /** Starts a node's thread, and resolves when the node has joined. */
+  async #launch(name: string, env: Record<string, string>): Promise<Thread> {
+    const workerData: ThreadData = { ports: this.#ports.get(name) ?? {}, advancedMs: this.#advancedMs }
+    // Clear `execArgv` so that the nodes do not inherit the test runner's loader hooks.
+    const worker = new Worker(new URL('./thread.js', import.meta.url), { env, workerData, execArgv: [] })
+    this.#starting.set(name, worker)
+    return { worker, urls: (await nextMessage(worker)) as Thread['urls'] }
   }
 
   /** Terminates a node immediately, like SIGKILL. Its peers are not notified, and its data is lost. */
@@ -212,7 +221,9 @@ export class TestFleet {
 
   /** Terminates all nodes, including those that are still starting. */
   async close(): Promise<void> {
-    await Promise.all([...this.#starting.values()].map((worker) => worker.terminate()))
+    const starting = [...this.#starting.values()]
+    this.#starting.clear()
+    await Promise.all(starting.map((worker) => worker.terminate()))
     // A node may have finished starting in the meantime, so list the running nodes only now.
     await Promise.all([...this.#threads.keys()].map((name) => this.kill(name)))
   }
