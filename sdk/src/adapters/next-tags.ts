@@ -117,9 +117,15 @@ export class TagInvalidations {
    * Invalidates the tags, and never rejects. If the fleet is unreachable, the invalidation is retried in the
    * background.
    */
-  async invalidate(tags: readonly string[], durations: Durations = { expire: 0 }): Promise<void> {
-    const marked = this.mark(tags, durations)
-    await Promise.all([marked, expiresAtOnce(durations) && this.#deleteTagged(tags)])
+  invalidate(tags: readonly string[], durations: Durations = { expire: 0 }): Promise<void> {
+    return oneCall(this.#cache, async () => {
+      // The markers go first. Otherwise another process could regenerate a deleted page from the old data, and keep it.
+      await this.mark(tags, durations)
+      if (!expiresAtOnce(durations)) return
+      const deleted = this.#deleteTagged(tags)
+      // In an outage, the caller does not wait for a second timeout.
+      if (this.#unsentOf(tags).length === 0) await deleted
+    })
   }
 
   /**

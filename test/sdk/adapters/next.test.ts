@@ -178,6 +178,29 @@ test('an invalidation takes effect immediately, even if it is not awaited and th
   await Promise.all(invalidations)
 })
 
+test('another process does not regenerate a page from data that the invalidation has yet to reach', async (t) => {
+  const cache = client.cache('slow-to-mark')
+  const marking = new EventEmitter()
+  const update = cache.update.bind(cache)
+  t.capture(cache, 'update', async (...args: Parameters<typeof update>) => {
+    marking.emit('start')
+    await once(marking, 'continue')
+    return update(...args)
+  })
+  const [pages, other] = [new (cacheHandler(cache))(), new (cacheHandler(cache))()]
+  const path = '_N_T_/lamps'
+  await pages.set('/lamps', page('lamps', path), { cacheControl })
+  await pages.set('data', fetched('old'))
+  const served = async () => [await other.get('/lamps'), await other.get('data', { softTags: [path] })].map(Boolean)
+  const started = once(marking, 'start')
+  const invalidated = pages.revalidateTag(path)
+  await started
+  t.strictSame(await served(), [true, true])
+  marking.emit('continue')
+  await invalidated
+  t.strictSame(await served(), [false, false])
+})
+
 test("an invalidated entry does not reappear when its tag's marker is evicted", async (t) => {
   const cache = client.cache('evicted-mark')
   const components = cacheComponentsHandler(cache)
