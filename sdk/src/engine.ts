@@ -157,6 +157,7 @@ export class Engine implements CallParts {
       isPaused: () => this.availability.isOutage,
       invalidate: (cache, tags) =>
         this.near.clearing(cache, this.tagRequests.sendLate(cache, tags, this.#lateSettings), tags),
+      sendStep: (step, tags) => this.wholeCalls.within(() => step.send(tags)),
       onInvalidation: (change) => this.events.emit('lateInvalidation', change),
       onLoss: (error) => this.events.report(error),
     })

@@ -46,6 +46,8 @@ export interface AdapterStep {
 export interface LateInvalidationsOptions {
   /** Makes one attempt to delete the entries that have these tags. */
   readonly invalidate: (cache: string, tags: readonly string[]) => Promise<void>
+  /** Makes one attempt of an adapter's step, whose calls a closing client must still admit. */
+  readonly sendStep: (step: AdapterStep, tags: readonly string[]) => Promise<void>
   readonly onInvalidation: (change: LateInvalidation) => void
   readonly onLoss: (error: RingholdError) => void
 }
@@ -152,7 +154,7 @@ export class LateInvalidations {
     // A tag that has failed again since this attempt began needs another one.
     const covered = () => sent.filter(({ steps }) => (steps.get(step) ?? Number.POSITIVE_INFINITY) <= number)
     try {
-      await (typeof step === 'string' ? this.#options.invalidate(step, tags) : step.send(tags))
+      await (typeof step === 'string' ? this.#options.invalidate(step, tags) : this.#options.sendStep(step, tags))
       for (const waiting of covered()) this.#end(waiting, step, 'done')
     } catch (error) {
       if (error instanceof RingholdError && error.retryable) return false

@@ -16,7 +16,7 @@ import { cacheComponentsHandler, cacheHandler } from '#sdk/adapters/next.js'
 import { compressibleBytesMax } from '#sdk/adapters/next-entries.js'
 import { foreverMs } from '#sdk/adapters/next-tags.js'
 import { lateInvalidationsMax } from '#sdk/call/late-invalidations.js'
-import { Ringhold } from '#sdk/index.js'
+import { Ringhold, RingholdError } from '#sdk/index.js'
 import { readIfChanged } from '#sdk/near-cache/conditional-read.js'
 import { until } from '#support/until.js'
 import root, { type Test, test } from '#tap'
@@ -747,6 +747,19 @@ test('invalidations during an outage apply at once in their process, and everywh
   await until(async () => (await other.get('/stale'))?.cacheControl?.revalidate === 1, '/stale')
   await pages.set('/stale', page('new', 'stale'), { cacheControl })
   t.match(await pages.get('/stale'), { cacheControl })
+})
+
+test('closing a client sends the invalidations that wait for a retry', async (t) => {
+  const own = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 5_000 })
+  t.teardown(() => own.close())
+  const cache = own.cache('closed-early')
+  const [pages, other] = [new (cacheHandler(cache))(), new (cacheHandler(client.cache('closed-early')))()]
+  await pages.set('data', fetched('old'))
+  const failing = t.capture(cache, 'update', () => Promise.reject(new RingholdError('RINGHOLD_NO_NODES')))
+  await pages.revalidateTag('_N_T_/lamps')
+  failing.restore()
+  await own.close()
+  t.equal(await other.get('data', { softTags: ['_N_T_/lamps'] }), null)
 })
 
 test('an entry is a miss while the markers of its tags are unreachable', async (t) => {

@@ -12,6 +12,7 @@ test('each waiting call follows the failed deletes that came before it, and no l
     runtime: systemRuntime,
     isPaused: () => false,
     invalidate: async () => {},
+    sendStep: async () => {},
     onInvalidation: () => {},
     onLoss: () => {},
     isBlocked: () => false,
