@@ -458,7 +458,7 @@ export class Engine implements CallParts {
     // A paused scan has no deadline that would keep the process alive until `close` has resolved.
     const keepAlive = this.runtime.setTimeout(() => {}, timeoutMs + 1_000)
     if (this.lateDeletes.size > 0 && !this.availability.isOutage)
-      void this.wholeCalls.run(() => this.lateDeletes.sendAll())
+      void this.wholeCalls.run(() => this.lateDeletes.sendAll({ isLast: true }))
     // Whole calls come first, because they can start commands and messages.
     for (const inFlight of [this.wholeCalls, this.inFlight, ...this.#features.flatMap((each) => each.inFlight ?? [])]) {
       while (inFlight.calls > 0 && this.runtime.now() < endMs && !this.isDestroyed)

@@ -18,6 +18,7 @@ import { RingholdError } from '../protocol/errors.ts'
 import { isWellFormed } from '../protocol/key.ts'
 import { tagBytesMax } from '../protocol/limits.ts'
 import { longKeyBytesMax } from '../protocol/long-key.ts'
+import { systemRuntime, Waiters } from '../time/timers.ts'
 import { oneCall } from './writes.ts'
 
 /**
@@ -75,6 +76,8 @@ const markerOptions = { ...patientRead, [uncountedOption]: true }
 
 /** Ten years, which all nodes accept as a TTL. It stands for "never expires", and overrides a cache's default TTL. */
 export const foreverMs = 315_576_000_000
+/** How long deleting a tag's entries waits for its marker, so that one stalled key does not hold up an invalidation. */
+export const markersFirstMsMax = 500
 const clockKey = 'clock:'
 
 export class TagInvalidations {
@@ -118,13 +121,13 @@ export class TagInvalidations {
    * background.
    */
   invalidate(tags: readonly string[], durations: Durations = { expire: 0 }): Promise<void> {
+    if (!expiresAtOnce(durations)) return this.mark(tags, durations)
     return oneCall(this.#cache, async () => {
       // The markers go first. Otherwise another process could regenerate a deleted page from the old data, and keep it.
-      await this.mark(tags, durations)
-      if (!expiresAtOnce(durations)) return
-      const deleted = this.#deleteTagged(tags)
-      // In an outage, the caller does not wait for a second timeout.
-      if (this.#unsentOf(tags).length === 0) await deleted
+      const waiters = new Waiters(systemRuntime)
+      const marked = this.mark(tags, durations).finally(() => waiters.notify())
+      await waiters.wait(markersFirstMsMax)
+      await Promise.all([marked, this.#deleteTagged(tags)])
     })
   }
 

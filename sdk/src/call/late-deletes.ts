@@ -135,9 +135,9 @@ export class LateDeletes {
     return (await this.invalidations.send(cache)) && (await this.#sendDeletes(ids))
   }
 
-  /** Retries everything once. */
-  async sendAll(): Promise<void> {
-    await Promise.all([this.invalidations.sendAll(), this.#sendDeletes([...this.#failed.keys()])])
+  /** Retries everything once. The last attempt is that of a closing client. */
+  async sendAll({ isLast = false } = {}): Promise<void> {
+    await Promise.all([this.invalidations.sendAll(isLast), this.#sendDeletes([...this.#failed.keys()])])
   }
 
   /** Starts the next retry at once, because the fleet is back, or because a call has come after new tags. */

@@ -138,9 +138,11 @@ export class LateInvalidations {
     return true
   }
 
-  /** Retries every step. One that fails does not hold up the others. */
-  async sendAll(): Promise<void> {
-    for (const step of [...this.#byStep.keys()]) await this.send(step)
+  /** Retries every step in order. One that fails does not hold up the others, and neither does a slow last attempt. */
+  async sendAll(isLast: boolean): Promise<void> {
+    const steps = [...this.#byStep.keys()]
+    if (isLast) await Promise.all(steps.map((step) => this.send(step)))
+    else for (const step of steps) await this.send(step)
   }
 
   giveUp(): void {

@@ -14,10 +14,11 @@ import fc from 'fast-check'
 import { createTestFleet } from '#node/testing/test-fleet.js'
 import { cacheComponentsHandler, cacheHandler } from '#sdk/adapters/next.js'
 import { compressibleBytesMax } from '#sdk/adapters/next-entries.js'
-import { foreverMs } from '#sdk/adapters/next-tags.js'
-import { lateInvalidationsMax } from '#sdk/call/late-invalidations.js'
+import { foreverMs, markersFirstMsMax } from '#sdk/adapters/next-tags.js'
+import { invalidateLater, lateInvalidationsMax } from '#sdk/call/late-invalidations.js'
 import { Ringhold, RingholdError } from '#sdk/index.js'
 import { readIfChanged } from '#sdk/near-cache/conditional-read.js'
+import { systemRuntime } from '#sdk/time/timers.js'
 import { until } from '#support/until.js'
 import root, { type Test, test } from '#tap'
 
@@ -193,12 +194,29 @@ test('another process does not regenerate a page from data that the invalidation
   await pages.set('data', fetched('old'))
   const served = async () => [await other.get('/lamps'), await other.get('data', { softTags: [path] })].map(Boolean)
   const started = once(marking, 'start')
+  // On a slow machine, the marker could otherwise count as stalled.
+  const timers = t.capture(systemRuntime, 'setTimeout', (task, ms) =>
+    setTimeout(ms === markersFirstMsMax ? () => {} : task, ms),
+  )
   const invalidated = pages.revalidateTag(path)
+  timers.restore()
   await started
   t.strictSame(await served(), [true, true])
   marking.emit('continue')
   await invalidated
   t.strictSame(await served(), [false, false])
+})
+
+test('beyond markersFirstMsMax, the entries are deleted although their marker stalls', async (t) => {
+  const cache = client.cache('stalled-marker')
+  const marking = new EventEmitter()
+  t.capture(cache, 'update', async () => void (await once(marking, 'continue')))
+  const [pages, other] = [new (cacheHandler(cache))(), new (cacheHandler(cache))()]
+  await pages.set('/lamps', page('lamps', 'lamps'), { cacheControl })
+  const invalidated = pages.revalidateTag('lamps')
+  t.ok(await until(async () => marking.listenerCount('continue') > 0 && !(await other.get('/lamps')), 'it is deleted'))
+  marking.emit('continue')
+  await invalidated
 })
 
 test("an invalidated entry does not reappear when its tag's marker is evicted", async (t) => {
@@ -760,6 +778,22 @@ test('closing a client sends the invalidations that wait for a retry', async (t)
   failing.restore()
   await own.close()
   t.equal(await other.get('data', { softTags: ['_N_T_/lamps'] }), null)
+})
+
+test('a marker that stalls while the client closes does not hold up another invalidation', async (t) => {
+  const own = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 5_000 })
+  t.teardown(() => own.destroy())
+  const marking = new EventEmitter()
+  const sent: string[] = []
+  for (const name of ['stalled', 'other']) {
+    const send = async () => void (sent.push(name) && (await once(marking, 'continue')))
+    own.cache(name)[invalidateLater](['lamps'], { send, lost() {} })
+  }
+  const closed = own.close()
+  await until(() => sent.length === 2, 'both steps are sent')
+  marking.emit('continue')
+  await closed
+  t.strictSame(sent, ['stalled', 'other'])
 })
 
 test('an entry is a miss while the markers of its tags are unreachable', async (t) => {
