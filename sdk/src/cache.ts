@@ -5,7 +5,7 @@ import { settingsAfterWait } from './call/delayed-calls.ts'
 import { type LateDelete, onLateDelete, retryLate } from './call/late-deletes.ts'
 import { type AdapterStep, invalidateLater } from './call/late-invalidations.ts'
 import { executeMany, type MultiKeyOptions } from './call/multi-key-call.ts'
-import { asOneCall } from './call/whole-calls.ts'
+import { asOneCall, Progress } from './call/whole-calls.ts'
 import {
   type CacheOptions,
   type CacheSettings,
@@ -473,24 +473,35 @@ export class Cache<Value = unknown> {
    */
   async *keys(options: KeysOptions = noOptions): AsyncGenerator<string> {
     this.#check('keys', options)
-    for await (const keys of this.#pages(options)) yield* keys
+    const progress = new Progress()
+    for await (const keys of this.#pages(options, progress)) {
+      for (const key of keys) {
+        yield key
+        progress.steps++
+      }
+    }
   }
 
   /** Iterates over keys and their values, with the same options and guarantees as `keys`. */
   async *entries<T = Value>(options: ListOptions = noOptions): AsyncGenerator<[key: string, value: T]> {
     this.#check('entries', options)
     const { prefix, ...others } = options
-    for await (const keys of this.#pages(options)) {
+    const progress = new Progress()
+    for await (const keys of this.#pages(options, progress)) {
       for (let at = 0; at < keys.length; at += entriesPerBatch) {
         const requested = keys.slice(at, at + entriesPerBatch)
         const own = { ...others, failOpen: others.failOpen === true }
         // A listing waits behind bursts, because failing open would silently leave entries out.
         const settings = { ...givenSettings(own, this.#settings), waitsFor: 'bursts' } as const
+        progress.isWaiting = true
         const values = await this.#engine.wholeCalls.within(() =>
           this.#getValid<T>(requested, settings, own as ManyOptions),
         )
-        for (const [index, value] of values.entries())
+        progress.isWaiting = false
+        for (const [index, value] of values.entries()) {
+          progress.steps++
           if (value !== undefined) yield [requested[index] as string, value]
+        }
       }
     }
   }
@@ -604,9 +615,9 @@ export class Cache<Value = unknown> {
   }
 
   /** Yields the pages of a scan. `close` waits until the scan is complete, or its consumer has left or abandoned it. */
-  async *#pages(options: KeysOptions): AsyncGenerator<string[]> {
+  async *#pages(options: KeysOptions, progress: Progress): AsyncGenerator<string[]> {
     this.#engine.admit()
-    yield* this.#engine.wholeCalls.iterate(pagesOf(this.#listingContext, options))
+    yield* this.#engine.wholeCalls.iterate(pagesOf(this.#listingContext, options), progress)
   }
 
   /** Runs a write, and prevents a `getOrSet` load that is in flight for the key from overwriting it. */

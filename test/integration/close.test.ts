@@ -1,8 +1,10 @@
 /** Tests that `close` waits for calls of several steps, and rejects the calls that begin after it. */
 
+import { setTimeout as pause } from 'node:timers/promises'
 import { KeyvRinghold } from '#sdk/adapters/keyv.js'
 import { cacheHandler } from '#sdk/adapters/next.js'
 import { fastifyRateLimitStore } from '#sdk/adapters/rate-limit.js'
+import { abandonedAfterMs } from '#sdk/call/whole-calls.js'
 import { Ringhold } from '#sdk/index.js'
 import { patienceMs, until } from '#support/until.js'
 import { test } from '#tap'
@@ -69,6 +71,22 @@ test('close waits for a call of several steps, even if the client has yet to con
     if (result !== undefined) t.strictSame(actual, result, name)
     if (written !== undefined) t.ok(await observer.has(written), `${name} has stored its value`)
   }
+})
+
+test('close waits for a scan whose consumer takes longer than abandonedAfterMs for one page', async (t) => {
+  const options = { ...(await optionsOf()), cache: 'slow-consumer' }
+  await using other = await Ringhold.connect(options)
+  await other.setMany(keysOf('key:', 1_100).map((key) => [key, 1]))
+  const scan = async (method: 'keys' | 'entries') => {
+    const client = await Ringhold.connect(options)
+    const consume = async (length = 0) => {
+      for await (const _ of client[method]()) if (++length <= 15) await pause(abandonedAfterMs / 10)
+      return length
+    }
+    const [length] = await Promise.all([consume(), client.close({ timeoutMs: patienceMs })])
+    t.equal(length, 1_100, method)
+  }
+  await Promise.all([scan('keys'), scan('entries')])
 })
 
 test('while a client closes, its loaders can make calls, and other code cannot', async (t) => {

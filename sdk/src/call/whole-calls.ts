@@ -12,8 +12,16 @@ import { callSites } from './deadlocks.ts'
 /** The key of the cache's method with which an adapter runs several calls as one. */
 export const asOneCall: unique symbol = Symbol.for('ringhold.asOneCall')
 
-/** An iteration stops counting as a call in flight while its consumer has not asked for more for this long. */
+/** An iteration stops counting as a call in flight while its consumer has not asked for more in a period of this length. */
 export const abandonedAfterMs = 1_000
+
+/** The progress of a consumer within a page of an iteration. */
+export class Progress {
+  /** How often the consumer has asked for more. */
+  steps = 0
+  /** Whether the consumer waits for the client. */
+  isWaiting = false
+}
 
 let clients = 0
 
@@ -60,18 +68,22 @@ export class WholeCalls {
   }
 
   /** Counts an iteration as one call. A consumer may abandon an iterator without ending it, so a long pause does not count. */
-  async *iterate<T>(items: AsyncIterable<T>): AsyncGenerator<T> {
+  async *iterate<T>(items: AsyncIterable<T>, progress: Progress): AsyncGenerator<T> {
     let isCounted = true
     let timer: Timer | undefined
+    const watch = (steps = progress.steps): void => {
+      timer = this.#runtime
+        .setTimeout(() => {
+          if (progress.isWaiting || progress.steps !== steps) return watch()
+          isCounted = false
+          this.leave()
+        }, abandonedAfterMs)
+        .unref()
+    }
     this.enter()
     try {
       for await (const item of items) {
-        timer = this.#runtime
-          .setTimeout(() => {
-            isCounted = false
-            this.leave()
-          }, abandonedAfterMs)
-          .unref()
+        watch()
         yield item
         this.#runtime.clearTimeout(timer)
         if (!isCounted) this.enter()
