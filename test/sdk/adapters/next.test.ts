@@ -16,6 +16,7 @@ import { cacheComponentsHandler, cacheHandler } from '#sdk/adapters/next.js'
 import { compressibleBytesMax } from '#sdk/adapters/next-entries.js'
 import { foreverMs, markersFirstMsMax } from '#sdk/adapters/next-tags.js'
 import { invalidateLater, lateInvalidationsMax } from '#sdk/call/late-invalidations.js'
+import { asOneCall } from '#sdk/call/whole-calls.js'
 import { Ringhold, RingholdError } from '#sdk/index.js'
 import { readIfChanged } from '#sdk/near-cache/conditional-read.js'
 import { systemRuntime } from '#sdk/time/timers.js'
@@ -778,6 +779,14 @@ test('closing a client sends the invalidations that wait for a retry', async (t)
   failing.restore()
   await own.close()
   t.equal(await other.get('data', { softTags: ['_N_T_/lamps'] }), null)
+})
+
+test("an unawaited invalidation on an earlier SDK's cache deletes its entries although the client closes", async (t) => {
+  const own = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 5_000 })
+  const pages = new (cacheHandler(Object.defineProperty(own.cache('earlier'), asOneCall, { value: undefined })))()
+  await pages.set('/lamps', page('lamps', 'lamps'), { cacheControl })
+  await Promise.all([pages.revalidateTag('lamps'), own.close()])
+  t.equal(await new (cacheHandler(client.cache('earlier')))().get('/lamps'), null)
 })
 
 test('a marker that stalls while the client closes does not hold up another invalidation', async (t) => {
