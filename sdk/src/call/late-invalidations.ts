@@ -138,7 +138,7 @@ export class LateInvalidations {
     return true
   }
 
-  /** Retries every step in order. One that fails does not hold up the others, and neither does a slow last attempt. */
+  /** Retries every step, even if one fails. The last attempt has little time, so it sends the steps concurrently. */
   async sendAll(isLast: boolean): Promise<void> {
     const steps = [...this.#byStep.keys()]
     if (isLast) await Promise.all(steps.map((step) => this.send(step)))

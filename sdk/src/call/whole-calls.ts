@@ -12,7 +12,7 @@ import { callSites } from './deadlocks.ts'
 /** The key of the cache's method with which an adapter runs several calls as one. */
 export const asOneCall: unique symbol = Symbol.for('ringhold.asOneCall')
 
-/** An iteration stops counting as a call in flight while its consumer has not asked for more in a period of this length. */
+/** The interval at which an iteration is checked. Without progress since the last check, it counts as abandoned. */
 export const abandonedAfterMs = 1_000
 
 /** The progress of a consumer within a page of an iteration. */
