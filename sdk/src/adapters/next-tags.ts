@@ -11,6 +11,7 @@
  */
 import { createHash } from 'node:crypto'
 import type { Cache } from '../cache-type.ts'
+import { callSites } from '../call/deadlocks.ts'
 import { type AdapterStep, invalidateLater } from '../call/late-invalidations.ts'
 import { asOneCall } from '../call/whole-calls.ts'
 import { patientRead } from '../call-options.ts'
@@ -127,8 +128,8 @@ export class TagInvalidations {
       // The markers go first. Otherwise another process could regenerate a deleted page from the old data, and keep it.
       const waiters = new Waiters(systemRuntime)
       const marked = this.mark(tags, durations).finally(() => waiters.notify())
-      // With a cache of an earlier SDK version, `close` would not wait for a delete that starts later.
-      if (this.#cache[asOneCall] !== undefined) await waiters.wait(markersFirstMsMax)
+      // With a cache of an earlier SDK version, or a frozen `Error`, `close` would refuse a delete that starts later.
+      if (this.#cache[asOneCall] !== undefined && callSites().length > 0) await waiters.wait(markersFirstMsMax)
       await Promise.all([marked, this.#deleteTagged(tags)])
     })
   }

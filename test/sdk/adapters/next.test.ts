@@ -789,6 +789,20 @@ test("an unawaited invalidation on an earlier SDK's cache deletes its entries al
   t.equal(await new (cacheHandler(client.cache('earlier')))().get('/lamps'), null)
 })
 
+test('an unawaited invalidation deletes its entries although the client closes and cannot read the stack', async (t) => {
+  const own = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 5_000 })
+  const pages = new (cacheHandler(own.cache('frozen')))()
+  await pages.set('/lamps', page('lamps', 'lamps'), { cacheControl })
+  // This has the effect of `Object.freeze(Error)`, which could not be undone.
+  Object.defineProperty(Error, 'prepareStackTrace', { writable: false, configurable: true })
+  try {
+    await Promise.all([pages.revalidateTag('lamps'), own.close()])
+  } finally {
+    Object.defineProperty(Error, 'prepareStackTrace', { writable: true })
+  }
+  t.equal(await new (cacheHandler(client.cache('frozen')))().get('/lamps'), null)
+})
+
 test('a marker that stalls while the client closes does not hold up another invalidation', async (t) => {
   const own = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 5_000 })
   t.teardown(() => own.destroy())
