@@ -36,6 +36,7 @@ import {
   writeCommand,
   writeHello,
 } from '#sdk/protocol/index.js'
+import { tokenCount } from '#sdk/ring/index.js'
 import { patienceMs, until } from '#support/until.js'
 import tap, { type Test, test } from '#tap'
 import { stateFolder } from '../../cli/ringhold.ts'
@@ -401,7 +402,10 @@ async function startFleet(isBusy: boolean): Promise<Fleet> {
 }
 
 /** Restores what the rows change. */
-async function refill({ nodes: [node], isBusy, owner }: Fleet): Promise<void> {
+async function refill({ nodes, isBusy, owner }: Fleet): Promise<void> {
+  const [node] = nodes
+  // Cleared entries count in a cache's totals until the background sweep frees them, and the fleets' sweeps differ.
+  for (const { store } of nodes) store.freeInvalidated(Array(tokenCount).keys())
   const others = Array.from({ length: 12 }, (_, at) => `SET key-${at} a`)
   await owner.all(
     `SELECT ${shared}`,
