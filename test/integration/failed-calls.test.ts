@@ -187,3 +187,16 @@ test("an error of the application's iterator keeps its identity and fields", asy
     t.strictSame(own.facts, facts)
   }
 })
+
+test("a RingholdError that the application's getter throws keeps its code and message, even if it is frozen", async (t) => {
+  const client = await clientOf(t)
+  for (const own of [new RingholdError('RINGHOLD_BAD_KEY'), new RingholdPartialError(new Map(), [])]) {
+    const options = {
+      get timeoutMs(): number {
+        throw Object.freeze(own)
+      },
+    }
+    const { code, message } = await errorOf(client.getMany(['a'], options))
+    t.strictSame({ code, message }, { code: own.code, message: own.message })
+  }
+})

@@ -1,7 +1,7 @@
 /**
  * Adds to a call's error which call it was. An error that a socket or a timer creates has no frame of the caller in its
  * stack. Many calls can share one error, such as that of an outage, so a call that rejects gets a copy. An error of the
- * application is passed on as it is, even if it is a `RingholdError`.
+ * application is passed on as it is, even if it is a `RingholdError`, provided that `fromApplication` has recorded it.
  */
 
 import type { CallSettings } from '../call-options.ts'
@@ -51,7 +51,9 @@ export function errorOfCommand(error: unknown, command: Command, settings: CallS
 
 /** Names the call in an error that was created for it. It is not copied, so it stays the same as a signal's reason. */
 export function nameCall(error: RingholdError, call: FailedCall): RingholdError {
-  return Object.assign(error, { facts: factsOf(error, call) })
+  // An assignment would throw for a frozen error, which a getter of the application can have thrown.
+  Reflect.set(error, 'facts', factsOf(error, call))
+  return error
 }
 
 function factsOf({ facts }: RingholdError, { command, cache, key }: FailedCall): ErrorFacts {
