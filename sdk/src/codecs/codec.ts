@@ -79,7 +79,7 @@ export interface Codec {
   readonly encode: (value: unknown) => Uint8Array | string
   /**
    * Deserializes a value from a private copy of the bytes. If it throws, the client emits `error` and the read counts
-   * as a miss.
+   * as a miss. It must not use `this`, so write it as an arrow function in a class.
    */
   readonly decode: (bytes: Uint8Array) => unknown
 }
@@ -195,6 +195,7 @@ function decodeStored(stored: Stored, codec: Codec | undefined): unknown {
     if (contentType === jsonType) return parseJson(textOf(stored))
     if (contentType === bytesType) return copyOf(viewOf(stored))
     if (contentType === bufferType) return bufferCopyOf(viewOf(stored))
+    // `decode` gets no `this`, because a library's function, such as that of msgpackr 1.4, can take it as its options.
     for (const { contentType: type, decode } of codec === undefined ? [typedJson] : [codec, typedJson])
       if (contentType === type) return decode(copyOf(viewOf(stored)))
     const collection = collectionTypeOf(contentType)
