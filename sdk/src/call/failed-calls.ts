@@ -49,7 +49,7 @@ export function errorOfCommand(error: unknown, command: Command, settings: CallS
   })
 }
 
-/** Names the call in an error that was created for it. It is not copied, so it stays the same as a signal's reason. */
+/** Names the call in the error itself, unless that is frozen. It is not copied, so it stays a signal's reason. */
 export function nameCall(error: RingholdError, call: FailedCall): RingholdError {
   // An assignment would throw for a frozen error, which a getter of the application can have thrown.
   Reflect.set(error, 'facts', factsOf(error, call))

@@ -79,7 +79,7 @@ export interface Codec {
   readonly encode: (value: unknown) => Uint8Array | string
   /**
    * Deserializes a value from a private copy of the bytes. If it throws, the client emits `error` and the read counts
-   * as a miss. It must not use `this`, so write it as an arrow function in a class.
+   * as a miss. It is not always called as a method, so write it as an arrow function in a class that needs `this`.
    */
   readonly decode: (bytes: Uint8Array) => unknown
 }
