@@ -34,3 +34,14 @@ test('a replica gets a permit only after its digest has matched, and until it mi
   }
   t.equal(progress.stateOf(token, 'a'), undefined, 'the coordinator is not a replica')
 })
+
+test('a former owner that has listed the keys of a ring token is no copy when it becomes a replica again', async (t) => {
+  const peers = new Peers({ names: ['a', 'b', 'c'] })
+  const { progress, ownership } = peers.node('a').parts
+  const token = [...ownership.coordinated].find((each) => progress.stateOf(each, 'c') === undefined) as number
+  progress.pageSent('c', TokenSet.of([token]), { isFirst: true, isLast: true })
+  peers.ring(['a', 'c'])
+  progress.comparisonBegan('c')
+  progress.digestsDiffered(token, 'c')
+  t.equal(progress.stateOf(token, 'c'), 'behind')
+})

@@ -164,6 +164,8 @@ export class ReplicaProgress {
     if (!isFirst && !isLast) return
     const { pulling, sent } = this.#of(replica)
     for (const token of tokens) {
+      // A former owner lists the keys only to drop its own entries, and the next ring can make it a replica again.
+      if (!this.#isCopy.isReplica(token, replica)) continue
       if (isFirst) pulling.add(token)
       if (isLast && pulling.delete(token)) sent.add(token)
     }
