@@ -1,6 +1,7 @@
 /** One process of an application with Socket.IO and BentoCache. It runs the calls that its parent sends. */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
+import { inspect } from 'node:util'
 import { BentoCache, bentostore } from 'bentocache'
 import { memoryDriver } from 'bentocache/drivers/memory'
 
@@ -50,6 +51,12 @@ const calls = {
   clear: () => bento.clear(),
 }
 
-process.on('message', async ([name, ...args]) => process.send([await calls[name](...args)]))
+process.on('message', async ([name, ...args]) => {
+  try {
+    process.send({ result: await calls[name](...args) })
+  } catch (error) {
+    process.send({ error: inspect(error) })
+  }
+})
 process.on('disconnect', () => process.exit())
 process.send([])

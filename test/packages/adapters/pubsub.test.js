@@ -22,7 +22,8 @@ async function start(...args) {
   await once(child, 'message')
   return async (...call) => {
     child.send(call)
-    const [[result]] = await once(child, 'message')
+    const [{ result, error }] = await once(child, 'message')
+    if (error !== undefined) throw new Error(`the call of ${call[0]} failed: ${error}`)
     return result
   }
 }
