@@ -127,8 +127,8 @@ test('a process with the adapters of a released version shares the channels', as
   socket.close()
   children.at(-1).kill('SIGKILL')
   await once(children.at(-1), 'exit')
-  // A node counts a subscriber until it sees the connection close. Another process checks that, so that the request
-  // still has to find the dead server itself.
+  // A node counts a subscriber until it sees the connection close. The test polls `apps[0]`, so that `apps[1]` still
+  // has to find the dead server during its request.
   await expect.poll(async () => (await apps[0]('state')).servers, patience).toBe(3)
   expect((await apps[1]('ask')).sort()).toEqual(['a', 'b', 'c'])
 })
