@@ -150,8 +150,12 @@ test('the console shows a live fleet', async (t) => {
       }
       await page.goto(url)
       // The first listing never gets a response, so the search has to replace it.
-      await page.route(/keys\?limit=50$/, () => {})
+      let isHeld = false
+      await page.route(/keys\?limit=50\b/, () => {
+        isHeld = true
+      })
       await openView(page, 'keys')
+      await until(() => isHeld, 'the first listing is held')
       await page.getByText('Loading keys').waitFor()
       await page.getByLabel('Key prefix or pattern').fill('u:*:c[a-c]r?')
       await page.keyboard.press('Enter')
