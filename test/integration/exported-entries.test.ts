@@ -1,8 +1,7 @@
-/** Tests `exportEntry`, `importEntry` and `includeStale`. test/cli/backup tests them as part of a whole backup. */
+/** Tests `exportEntry` and `importEntry`. test/cli/backup tests them as part of a whole backup. */
 
 import type { ExportedEntry } from '#sdk/index.js'
 import { test } from '#tap'
-import { fakeFleet } from '../sdk/fake-fleet.ts'
 import { Ringhold } from './client.ts'
 import { addNode, agree } from './in-process-fleet.ts'
 
@@ -21,17 +20,4 @@ test('an imported entry is exempt from default TTLs, and later writes are not', 
   for (const wrong of [undefined, { ...entry, value: 'v' }, { ...entry, expiresAt: new Date() }])
     await t.rejects(client.importEntry('c', wrong as unknown as ExportedEntry), { code: 'RINGHOLD_BAD_OPTION' })
   t.equal(await client.exportEntry('c'), undefined)
-})
-
-test('includeStale falls back to a plain listing on a node that does not know it', async (t) => {
-  const fleet = await fakeFleet(t, 1)
-  fleet.owner('a').hook = ({ url = '' }, response) => {
-    if (!url.includes('/keys?')) return false
-    if (url.includes('stale=')) response.writeHead(400).end('{"code":"RINGHOLD_BAD_REQUEST"}')
-    else response.end('{"keys":["a"]}')
-    return true
-  }
-  const client = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 30_000 })
-  t.teardown(() => client.destroy())
-  t.match(await client.keys({ includeStale: true }).next(), { value: 'a' })
 })

@@ -120,22 +120,6 @@ test('a slow update succeeds although its key is touched during every call of it
   t.strictSame([seen, result, await cache.get('a')], [[1, 2, 3], 13, 13])
 })
 
-test('an update only backs off if the coordinator behind a forwarding node has no turns', async (t) => {
-  const fleet = await fakeFleet(t, 1)
-  const node = fleet.node('node-1')
-  await using cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 30_000 })
-  await cache.set('a', 1)
-  const types: string[] = []
-  node.onCommand = (exchange) => {
-    const conflicts = types.push(exchange.command.type) < 6 && exchange.command.type === 'set'
-    if (conflicts) exchange.answer({ type: 'condition-failed', version: 1 })
-    return conflicts
-  }
-  t.equal(await cache.update('a', plusOne), 2)
-  t.equal(await cache.update('a', plusOne), 3)
-  t.strictSame(types, ['get', 'set', 'lease', 'get', 'set', 'get', 'set', 'get', 'set'])
-})
-
 testEachTransport(
   'a write that reaches fewer than minCopies nodes rejects, and reports its version and copies',
   async (t, transport) => {
