@@ -6,7 +6,7 @@
  * of its replies, so the batches are the same on every machine. Timers and code that V8 has not compiled yet add to a
  * count, and a round occasionally counts too few heap bytes. So the third lowest count of many short rounds is used.
  */
-import { upgrade } from '@ringhold/sdk/lane'
+
 import {
   defaultLimits,
   FrameReader,
@@ -15,7 +15,8 @@ import {
   ringOf,
   writeCommand,
   writeHello,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
+import { upgrade } from '@ringhold/sdk/internal/transport'
 import { getJson, startNodes } from './nodes.js'
 import { buildOf, thisBuild } from './peers/builds.js'
 import { probe, totalsOf } from './peers/counts.js'

@@ -1,7 +1,7 @@
 /**
  * Sends requests to one specific node with forwarding turned off, so the node rejects keys that it does not coordinate.
  */
-import { headerNames, keyPath } from '@ringhold/sdk/protocol'
+import { headerNames, keyPath } from '@ringhold/sdk/internal/protocol'
 import type { Operation } from './operation.ts'
 
 const timeoutMs = 2_000

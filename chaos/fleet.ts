@@ -1,5 +1,5 @@
 /** Runs a fleet of real node processes for a chaos scenario, and queries the nodes' statistics and topology. */
-import type { Topology } from '@ringhold/sdk/protocol'
+import type { Topology } from '@ringhold/sdk/internal/protocol'
 import { type Balances, leaksOf, loansOf } from '#support/balances.js'
 import { freePorts } from '#support/free-ports.js'
 import { NodeProcess } from '#support/node-process.js'

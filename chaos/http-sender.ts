@@ -4,7 +4,7 @@
  * times faster than the nodes that share its machine.
  */
 import { connect, type Socket } from 'node:net'
-import { keyPath } from '@ringhold/sdk/protocol'
+import { keyPath } from '@ringhold/sdk/internal/protocol'
 import { type RequestOutcome, type RequestSender, value } from './request-load.ts'
 import type { Random } from './soak/random.ts'
 

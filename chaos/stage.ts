@@ -1,6 +1,6 @@
 /** The context of a running scenario. It owns the fleets and clients, and collects checks and measurements. */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
-import { selfChecks } from '@ringhold/sdk/protocol'
+import { selfChecks } from '@ringhold/sdk/internal/protocol'
 import { patienceMs, until } from '#support/until.js'
 import { CpuLimit } from './cpu-limit.ts'
 import { CpuSampler } from './cpu-sampler.ts'

@@ -5,8 +5,8 @@
  *      node scripts/docs-tables.js --check   exits with 1 where a page and the code differ
  */
 import { readFileSync, writeFileSync } from 'node:fs'
-import { variables } from '@ringhold/cache-node/config'
-import { errorTable } from '@ringhold/sdk/protocol'
+import { variables } from '@ringhold/cache-node/internal/config'
+import { errorTable } from '@ringhold/sdk/internal/protocol'
 import { cliReference } from './cli-reference.js'
 import { listMetrics } from './metrics-reference.js'
 

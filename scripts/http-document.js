@@ -163,7 +163,7 @@ async function factsOfNode() {
   ]
   const modules = await Promise.all([
     import('pino'),
-    import('@ringhold/sdk/protocol'),
+    import('@ringhold/sdk/internal/protocol'),
     ...files.map((file) => import(`../services/cache-node/dist/${file}.js`)),
   ])
   const facts = Object.assign({}, ...modules)

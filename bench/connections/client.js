@@ -14,7 +14,7 @@ import {
   upgradeProtocol,
   writeCommand,
   writeHello,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 
 const [, , port, share, first] = process.argv.map(Number)
 /** Limits concurrent connection attempts, so that the listener's accept backlog does not affect the result. */

@@ -1,7 +1,7 @@
 /** Starts the fleet that the memory benchmark measures, with the allocator settings of the container image. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { lineOf } from '@ringhold/cache-node/tokens'
+import { lineOf } from '@ringhold/cache-node/internal/tokens'
 import { makeCertificates } from '../../cli/dist/fleet/certificates.js'
 import { allocatorEnv } from '../../services/cache-node/dist/config/allocator.js'
 import { startNodes } from '../nodes.js'

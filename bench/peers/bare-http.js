@@ -3,7 +3,7 @@
  * response as JSON.
  */
 import { createServer } from 'node:http'
-import { keepTicksFast } from '@ringhold/sdk/lane'
+import { keepTicksFast } from '@ringhold/sdk/internal/transport'
 
 const [, , port, reply] = process.argv
 const { fields, body } = JSON.parse(reply)

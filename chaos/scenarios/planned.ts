@@ -1,5 +1,5 @@
 /** Planned changes that must be invisible to clients: adding a node, and a rolling restart. */
-import { ringOf, type Topology } from '@ringhold/sdk/protocol'
+import { ringOf, type Topology } from '@ringhold/sdk/internal/protocol'
 import { readThroughAnyNode } from '../any-node.ts'
 import type { Fleet } from '../fleet.ts'
 import type { Scenario } from '../scenario.ts'

@@ -4,7 +4,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Cache } from '@ringhold/sdk'
-import { keyPath } from '@ringhold/sdk/protocol'
+import { keyPath } from '@ringhold/sdk/internal/protocol'
 import { request } from 'undici'
 import type { Findings } from './findings.ts'
 import {

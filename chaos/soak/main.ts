@@ -1,5 +1,5 @@
 /** `npm run soak`: runs three real nodes under sustained, mixed load. Exits with 1 if a requirement is not met. */
-import { selfChecks } from '@ringhold/sdk/protocol'
+import { selfChecks } from '@ringhold/sdk/internal/protocol'
 import { defaultSeed, giveUp, optionsOf } from '../options.ts'
 import { isStarved, waitShareOf } from './cpu-waits.ts'
 import { type SoakOptions, SoakRun } from './run.ts'

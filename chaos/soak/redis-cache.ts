@@ -3,7 +3,7 @@
  * have several spellings, such as MGET, a pipeline of GETs, GETs in a MULTI or scripts, and each call picks one at
  * random.
  */
-import { errorTable, isErrorCode } from '@ringhold/sdk/protocol'
+import { errorTable, isErrorCode } from '@ringhold/sdk/internal/protocol'
 import { type Command, itemsOf, type Reply } from '#support/resp-connection.js'
 import type { BasicCache, Entry } from './checked-cache.ts'
 import { type Findings, RetryableReply } from './findings.ts'

@@ -10,7 +10,7 @@
  * a long uptime.
  */
 import { setTimeout as pause } from 'node:timers/promises'
-import { allocatorEnv } from '@ringhold/cache-node/settings'
+import { allocatorEnv } from '@ringhold/cache-node/internal/settings'
 import { Ringhold } from '@ringhold/sdk'
 import { freePorts } from '#support/free-ports.js'
 import { until } from '#support/until.js'

@@ -1,6 +1,6 @@
 /** Turns the result of a soak run into a table of measurements, each with the requirement that it must meet. */
 
-import { selfChecks } from '@ringhold/sdk/protocol'
+import { selfChecks } from '@ringhold/sdk/internal/protocol'
 import { containerBytesFor } from '#node/memory/sizes.js'
 import { isStarved } from './cpu-waits.ts'
 import type { Retry } from './findings.ts'

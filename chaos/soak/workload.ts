@@ -15,7 +15,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Ringhold } from '@ringhold/sdk'
-import { tagHashSeed } from '@ringhold/sdk/protocol'
+import { tagHashSeed } from '@ringhold/sdk/internal/protocol'
 import { hash32 } from '@ringhold/sdk/ring'
 import { type AnyCaller, type Caller, CheckedCache, type Write } from './checked-cache.ts'
 import type { Findings } from './findings.ts'

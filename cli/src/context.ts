@@ -1,7 +1,7 @@
 /** The context that every command receives: the global options, the environment and the output streams. */
-import { unquoted, unquotedEnvironment } from '@ringhold/cache-node/settings'
+import { unquoted, unquotedEnvironment } from '@ringhold/cache-node/internal/settings'
 import type { TlsOptions } from '@ringhold/sdk'
-import { parseAddressMap, RingholdError } from '@ringhold/sdk/protocol'
+import { parseAddressMap, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Command } from 'commander'
 import { type ExitCode, errorCodeOf, exitCodes } from './exit-code.ts'
 import { addressNotes } from './fleet/address-notes.ts'

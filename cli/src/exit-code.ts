@@ -1,5 +1,5 @@
 /** The CLI's exit codes. Scripts can rely on them, and `--help` lists them. */
-import { type ErrorCode, isErrorCode } from '@ringhold/sdk/protocol'
+import { type ErrorCode, isErrorCode } from '@ringhold/sdk/internal/protocol'
 
 export const exitCodes = {
   ok: 0,

@@ -1,6 +1,6 @@
 /** Defines the `ringhold` program: its global options, its commands and the handling of usage errors. */
 import { readFileSync } from 'node:fs'
-import { withoutCredentials } from '@ringhold/sdk/protocol'
+import { withoutCredentials } from '@ringhold/sdk/internal/protocol'
 import { Command, CommanderError } from 'commander'
 import { DurationOption, examples, integerInRange } from './arguments.ts'
 import { addBackup } from './commands/backup.ts'

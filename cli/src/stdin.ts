@@ -1,6 +1,6 @@
 /** Gives commands the data on stdin. */
 import { fstatSync } from 'node:fs'
-import { defaultContentType, type ErrorCode, RingholdError } from '@ringhold/sdk/protocol'
+import { defaultContentType, type ErrorCode, RingholdError } from '@ringhold/sdk/internal/protocol'
 
 /** Returns stdin. Throws RINGHOLD_FILE_FAILED if it is a directory, which Node.js would present as empty input. */
 export function readableStdin(): NodeJS.ReadStream {

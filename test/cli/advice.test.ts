@@ -1,7 +1,7 @@
 /** Makes a new user's mistakes with the SDK, the CLI and a node's settings, and checks the advice for each. */
 import { join } from 'node:path'
 import { Ringhold, type RingholdOptions, RingholdPartialError } from '@ringhold/sdk'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { errorLine } from '#cli/output/report.js'
 import { configOf } from '#node/config/config.js'
 import { type Test, test } from '#tap'

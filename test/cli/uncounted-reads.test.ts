@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { Ringhold } from '@ringhold/sdk'
-import { uncountedOption } from '@ringhold/sdk/protocol'
+import { uncountedOption } from '@ringhold/sdk/internal/protocol'
 import { saveElement } from '#cli/console/collection-edits.js'
 import { listEntries } from '#cli/console/entries.js'
 import { test } from '#tap'

@@ -2,7 +2,7 @@
  * Checks that real node processes detect that a member joins, freezes, crashes or leaves, and prints how long they take.
  * test/sim/faults.test.ts and test/sim/join.test.ts assert the documented times, in virtual time.
  */
-import type { Topology } from '@ringhold/sdk/protocol'
+import type { Topology } from '@ringhold/sdk/internal/protocol'
 import { Fleet } from '#chaos/fleet.js'
 import type { NodeProcess } from '#support/node-process.js'
 import { patienceMs, until } from '#support/until.js'

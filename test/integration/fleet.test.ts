@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
-import { keyPath, ringOf, type Topology } from '@ringhold/sdk/protocol'
+import { keyPath, ringOf, type Topology } from '@ringhold/sdk/internal/protocol'
 import type { CacheNode, Explanation, NodeStats } from '#node/index.js'
 import { patienceMs, until } from '#support/until.js'
 import { test } from '#tap'

@@ -7,7 +7,7 @@ import {
   ttlMsMax,
   writeCommand,
   writeHello,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { CacheNode } from '#node/index.js'
 import t, { test } from '#tap'
 import { Ringhold } from './client.ts'

@@ -46,7 +46,7 @@ const shells = [
   ...['runtime.ts', 'sandbox.ts', 'script.ts'].map((name) => `${operations}/lua/${name}`),
   ...['fairness.ts', 'script-host.ts', 'script-log.ts', 'time.ts'].map((name) => `${operations}/scripts/${name}`),
 ]
-const purePackages = /^@ringhold\/sdk\/(ring|protocol|membership)$/
+const purePackages = /^@ringhold\/sdk\/(ring|internal\/(protocol|membership))$/
 
 /** Globals that read the time, generate randomness, schedule work or perform I/O. */
 const impure = new Set([

@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http'
 import { json, text } from 'node:stream/consumers'
 import type { Explanation } from '@ringhold/cache-node'
-import { framesContentType, type Topology, upgradeProtocol } from '@ringhold/sdk/protocol'
+import { framesContentType, type Topology, upgradeProtocol } from '@ringhold/sdk/internal/protocol'
 import { fieldsOf } from './fields.ts'
 
 interface SampleRequest {

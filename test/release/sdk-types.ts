@@ -13,7 +13,7 @@ import { declarationsOf } from './imports.ts'
 export const recordFile = join(import.meta.dirname, '../../release/sdk-types.txt')
 
 /** The entry points that are not recorded (docs/stability.md). A new one is recorded unless it is listed here. */
-const internalEntries = /\/(lane|membership|protocol|package\.json)$/
+const internalEntries = /\/internal\/|\/package\.json$/
 
 /** Returns the record of a built checkout. */
 export function sdkTypesOf(root: string): string {

@@ -2,7 +2,7 @@
  * Importing this file turns on poisoning in the current thread, and makes the process fail if an assertion of Ringhold
  * has failed, even if the code under test has swallowed the error.
  */
-import { type RingholdError, selfChecks } from '@ringhold/sdk/protocol'
+import { type RingholdError, selfChecks } from '@ringhold/sdk/internal/protocol'
 
 const unexpected: RingholdError[] = []
 

@@ -14,7 +14,7 @@ import {
   defaultLimits,
   highestLimits,
   RingholdError,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import { badLine, contentOf, objectOf } from '../fleet/entry-document.ts'
 
 export const formatName = 'ringhold-backup'

@@ -13,8 +13,8 @@
  * Polls may be far apart without hiding a fault, because a restart shows in a node's uptime, and every other change in
  * the incarnation numbers of the member list.
  */
-import { isGone } from '@ringhold/sdk/membership'
-import { isOnRing, type Topology, type TopologyMember } from '@ringhold/sdk/protocol'
+import { isGone } from '@ringhold/sdk/internal/membership'
+import { isOnRing, type Topology, type TopologyMember } from '@ringhold/sdk/internal/protocol'
 import type { NodeStats } from '../fleet/node-api.ts'
 import { byName, mergeMembers } from '../fleet/survey.ts'
 

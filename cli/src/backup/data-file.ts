@@ -9,7 +9,7 @@
  */
 import { existsSync, rmSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Context } from '../context.ts'
 import type { FleetAccess } from '../fleet/with-cache.ts'
 import { renamePatiently } from '../patient-rename.ts'

@@ -1,7 +1,7 @@
 /** Stores the lines of a dump in one cache. Unlike a backup file, a dump has no header or checksum to verify. */
 
 import type { Cache } from '@ringhold/sdk'
-import { checkCacheName, highestLimits, RingholdError } from '@ringhold/sdk/protocol'
+import { checkCacheName, highestLimits, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Context } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
 import { badLine, type DumpEntry, entryOf } from '../fleet/entry-document.ts'

@@ -1,7 +1,7 @@
 /** Stores the entries of a verified backup file in a fleet. */
 
 import type { Ringhold } from '@ringhold/sdk'
-import { isOnRing, RingholdError } from '@ringhold/sdk/protocol'
+import { isOnRing, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Context } from '../context.ts'
 import { fetchStats } from '../fleet/node-api.ts'
 import { targetOf } from '../fleet/target.ts'

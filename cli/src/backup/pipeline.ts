@@ -1,6 +1,6 @@
 /** Runs the reads of a backup or the writes of a restore concurrently, in bounded memory and with retries. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 
 /** Maximum number of calls in flight. */
 const inFlightMax = 512

@@ -11,7 +11,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Cache, Ringhold } from '@ringhold/sdk'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { failureReasonOf } from '../fleet/node-api.ts'
 import { isMisdirected, isSameFleet } from '../fleet/target.ts'
 import { type FleetAccess, withClient } from '../fleet/with-cache.ts'

@@ -1,6 +1,6 @@
 /** Saves the entries of a running fleet to a backup file. read-fleet.ts says when a backup is complete. */
 import type { Cache, ExportedEntry } from '@ringhold/sdk'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Context } from '../context.ts'
 import { errorCodeOf } from '../exit-code.ts'
 import type { FleetAccess } from '../fleet/with-cache.ts'

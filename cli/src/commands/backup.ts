@@ -1,6 +1,6 @@
 /** `ringhold backup` saves all caches of a fleet to a file that `ringhold restore` loads. */
 import { existsSync } from 'node:fs'
-import { checkCacheName, RingholdError } from '@ringhold/sdk/protocol'
+import { checkCacheName, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Command } from 'commander'
 import { examples, repeated } from '../arguments.ts'
 import { saveBackup, savedText } from '../backup/save.ts'

@@ -1,6 +1,6 @@
 /** `ringhold clear` deletes all keys in a cache, or all keys with a prefix. */
 import type { KeysOptions } from '@ringhold/sdk'
-import { checkCacheName } from '@ringhold/sdk/protocol'
+import { checkCacheName } from '@ringhold/sdk/internal/protocol'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'

@@ -1,5 +1,5 @@
 /** `ringhold del` deletes keys. */
-import { checkCacheName, checkKey, RingholdError } from '@ringhold/sdk/protocol'
+import { checkCacheName, checkKey, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'

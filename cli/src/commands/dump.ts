@@ -1,5 +1,5 @@
 /** `ringhold dump` exports one cache as JSON Lines, which `ringhold restore` reads from stdin. */
-import { checkCacheName } from '@ringhold/sdk/protocol'
+import { checkCacheName } from '@ringhold/sdk/internal/protocol'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
 import { failureOf, readFleet } from '../backup/read-fleet.ts'

@@ -1,5 +1,5 @@
 /** `ringhold fill` writes test entries through the SDK, as an application would. */
-import { checkCacheName, checkKey, checkTtlMs, highestLimits, ttlMsMax } from '@ringhold/sdk/protocol'
+import { checkCacheName, checkKey, checkTtlMs, highestLimits, ttlMsMax } from '@ringhold/sdk/internal/protocol'
 import type { Command } from 'commander'
 import { DurationOption, examples, integerInRange } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'

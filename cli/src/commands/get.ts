@@ -1,5 +1,11 @@
 /** `ringhold get` writes a value's raw bytes to stdout, or a Redis hash, set or sorted set as JSON. */
-import { checkCacheName, checkKey, collectionJsonOf, collectionTypeOf, RingholdError } from '@ringhold/sdk/protocol'
+import {
+  checkCacheName,
+  checkKey,
+  collectionJsonOf,
+  collectionTypeOf,
+  RingholdError,
+} from '@ringhold/sdk/internal/protocol'
 import { type Command, Option } from 'commander'
 import { examples } from '../arguments.ts'
 import { factsOf } from '../console/entry-facts.ts'

@@ -1,5 +1,5 @@
 /** `ringhold incr` increments a counter. */
-import { checkCacheName, checkKey, checkTtlMs, ttlMsMax } from '@ringhold/sdk/protocol'
+import { checkCacheName, checkKey, checkTtlMs, ttlMsMax } from '@ringhold/sdk/internal/protocol'
 import { Argument, type Command, InvalidArgumentError } from 'commander'
 import { DurationOption, examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'

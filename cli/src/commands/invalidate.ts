@@ -1,5 +1,5 @@
 /** `ringhold invalidate` deletes all entries in a cache that have one of the given tags. */
-import { checkCacheName, encodeTag } from '@ringhold/sdk/protocol'
+import { checkCacheName, encodeTag } from '@ringhold/sdk/internal/protocol'
 import type { Command } from 'commander'
 import { examples, tagListWarning } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'

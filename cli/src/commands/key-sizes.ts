@@ -1,5 +1,5 @@
 /** `ringhold keys --biggest` and `--by-prefix` show what fills a fleet's memory. */
-import type { KeyUsage } from '@ringhold/cache-node/key-sizes'
+import type { KeyUsage } from '@ringhold/cache-node/internal/key-sizes'
 import type { Context } from '../context.ts'
 import { gatherKeySizes, type KeySizes, type KeySizesQuery, keySizesNotes } from '../diagnosis/key-sizes.ts'
 import { exitCodes } from '../exit-code.ts'

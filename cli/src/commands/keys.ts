@@ -1,7 +1,7 @@
 /** `ringhold keys` and `ringhold count` list and count the keys in a cache. */
-import { biggestKeysMax, prefixesMax } from '@ringhold/cache-node/key-sizes'
+import { biggestKeysMax, prefixesMax } from '@ringhold/cache-node/internal/key-sizes'
 import type { Cache } from '@ringhold/sdk'
-import { checkCacheName, RingholdError } from '@ringhold/sdk/protocol'
+import { checkCacheName, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { type Command, Option } from 'commander'
 import { examples, integerInRange } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'

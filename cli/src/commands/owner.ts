@@ -1,6 +1,6 @@
 /** `ringhold owner` shows which nodes own a key. It computes the ring locally, as every client does. */
 
-import { checkKey, ringOf } from '@ringhold/sdk/protocol'
+import { checkKey, ringOf } from '@ringhold/sdk/internal/protocol'
 import { hash32 } from '@ringhold/sdk/ring'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'

@@ -1,5 +1,5 @@
 /** `ringhold publish` sends a message, either an argument as text or stdin as bytes. */
-import { messageBytesMax } from '@ringhold/sdk/protocol'
+import { messageBytesMax } from '@ringhold/sdk/internal/protocol'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'

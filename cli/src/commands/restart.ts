@@ -1,6 +1,6 @@
 /** `ringhold restart` restarts the nodes of the local fleet one at a time, optionally with other settings. */
 import { resolve } from 'node:path'
-import { unquoted } from '@ringhold/cache-node/settings'
+import { unquoted } from '@ringhold/cache-node/internal/settings'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
 import { type Context, fillTimeoutMs, requestTimeoutMs, type Shell } from '../context.ts'

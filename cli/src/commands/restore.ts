@@ -1,5 +1,5 @@
 /** `ringhold restore` loads a backup file, or reads the output of `ringhold dump` from stdin. */
-import { checkCacheName, RingholdError } from '@ringhold/sdk/protocol'
+import { checkCacheName, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Command } from 'commander'
 import { examples, repeated } from '../arguments.ts'
 import { loadBackup, loadedText, openBackup, problemLines } from '../backup/load.ts'

@@ -1,5 +1,5 @@
 /** `ringhold set` stores a value, either an argument as text or stdin as bytes. */
-import { checkCacheName, checkKey, checkTtlMs, highestLimits, ttlMsMax } from '@ringhold/sdk/protocol'
+import { checkCacheName, checkKey, checkTtlMs, highestLimits, ttlMsMax } from '@ringhold/sdk/internal/protocol'
 import type { Command } from 'commander'
 import { DurationOption, examples, repeated, tagListWarning } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'

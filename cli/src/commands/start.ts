@@ -2,7 +2,7 @@
  * `ringhold start` restarts a local node, and `ringhold add` starts a new one. Both wait until all nodes report it as
  * alive.
  */
-import { bytesOf } from '@ringhold/cache-node/settings'
+import { bytesOf } from '@ringhold/cache-node/internal/settings'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
 import { type Context, fillTimeoutMs, type Shell } from '../context.ts'

@@ -1,7 +1,7 @@
 /** `ringhold stats` shows the entries and bytes on each node, and how evenly they are distributed. */
 
-import type { Status } from '@ringhold/sdk/membership'
-import { checkCacheName } from '@ringhold/sdk/protocol'
+import type { Status } from '@ringhold/sdk/internal/membership'
+import { checkCacheName } from '@ringhold/sdk/internal/protocol'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'

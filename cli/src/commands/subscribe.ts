@@ -1,6 +1,6 @@
 /** `ringhold subscribe` prints the messages of channels and patterns as they arrive. */
 import type { ChannelOrPattern, Message, Ringhold } from '@ringhold/sdk'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Command } from 'commander'
 import { examples, integerInRange, repeated } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'

@@ -1,9 +1,9 @@
 /** `ringhold token` creates an access token, and the line that registers it in the nodes' token file. */
 import { randomBytes } from 'node:crypto'
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
-import { appendedLine, decodeText } from '@ringhold/cache-node/settings'
-import { lineOf, TokenList } from '@ringhold/cache-node/tokens'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { appendedLine, decodeText } from '@ringhold/cache-node/internal/settings'
+import { lineOf, TokenList } from '@ringhold/cache-node/internal/tokens'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
 import type { Shell } from '../context.ts'

@@ -1,5 +1,5 @@
 /** `ringhold touch` changes a key's TTL. */
-import { checkCacheName, checkKey, checkTtlMs, ttlMsMax } from '@ringhold/sdk/protocol'
+import { checkCacheName, checkKey, checkTtlMs, ttlMsMax } from '@ringhold/sdk/internal/protocol'
 import type { Command } from 'commander'
 import { DurationOption, examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'

@@ -1,5 +1,5 @@
 /** `ringhold ttl` prints a key's remaining TTL. */
-import { checkCacheName, checkKey } from '@ringhold/sdk/protocol'
+import { checkCacheName, checkKey } from '@ringhold/sdk/internal/protocol'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'

@@ -1,6 +1,6 @@
 /** `ringhold up` runs a local fleet in the foreground until Ctrl-C. */
-import { variableWarnings } from '@ringhold/cache-node/settings'
-import { ringOf, type Topology } from '@ringhold/sdk/protocol'
+import { variableWarnings } from '@ringhold/cache-node/internal/settings'
+import { ringOf, type Topology } from '@ringhold/sdk/internal/protocol'
 import type { Command } from 'commander'
 import { examples, integerInRange } from '../arguments.ts'
 import { DataFile } from '../backup/data-file.ts'

@@ -1,6 +1,6 @@
 /** `ringhold wait` waits until a fleet of a given size has formed, so that a script can go on to use it. */
 import { setTimeout as pause } from 'node:timers/promises'
-import type { RingholdError } from '@ringhold/sdk/protocol'
+import type { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Command } from 'commander'
 import { examples, integerInRange } from '../arguments.ts'
 import { type Context, requestTimeoutMs, type Shell } from '../context.ts'

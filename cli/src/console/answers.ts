@@ -2,7 +2,7 @@
  * Answers the questions of the console's Diagnose views with the functions that the commands use. Each answer has
  * `notes`, which are sentences that say what it leaves out.
  */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { type FleetClients, gatherClients } from '../diagnosis/clients.ts'
 import { type FleetKeySizes, gatherKeySizes, keySizesNotes } from '../diagnosis/key-sizes.ts'
 import { type FleetMisses, gatherMisses } from '../diagnosis/misses.ts'

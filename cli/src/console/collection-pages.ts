@@ -7,7 +7,7 @@ import {
   RingholdError,
   readHashFields,
   readMembers,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import { plural } from '../output/format.ts'
 import { badEdit, type Cell, fieldCellOf, scoreCellOf, textOf } from './value-text.ts'
 

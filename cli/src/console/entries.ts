@@ -15,7 +15,7 @@ import {
   staleMsOf,
   storedCollectionOf,
   unmarkedType,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import { keyTypeOf } from '../fleet/key-type.ts'
 import { readStale, type StaleEntry } from '../fleet/stale-entries.ts'
 import { collectionPreviewOf, elementsOf, keyGone } from './collection-pages.ts'

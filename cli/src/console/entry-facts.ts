@@ -1,5 +1,5 @@
 /** Describes the entries of rate limiters and locks, whose stored values mean nothing to a reader. */
-import { bucketType, isBucketExtended, lockType, readBucket, type StoredBucket } from '@ringhold/sdk/protocol'
+import { bucketType, isBucketExtended, lockType, readBucket, type StoredBucket } from '@ringhold/sdk/internal/protocol'
 import { countText, durationText, plural } from '../output/format.ts'
 
 export interface EntryFacts {

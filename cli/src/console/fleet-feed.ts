@@ -6,7 +6,7 @@
  *                                       └─────► sample, every 5 s           the last 180 are kept
  */
 
-import type { Topology } from '@ringhold/sdk/protocol'
+import type { Topology } from '@ringhold/sdk/internal/protocol'
 import { errorCodeOf } from '../exit-code.ts'
 import { FleetFollower } from '../fleet/follower.ts'
 import {

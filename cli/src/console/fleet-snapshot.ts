@@ -1,6 +1,6 @@
 /** Pure functions that combine the nodes' responses into the fleet snapshot that the console displays. */
-import type { Status } from '@ringhold/sdk/membership'
-import { isOnRing, type Topology } from '@ringhold/sdk/protocol'
+import type { Status } from '@ringhold/sdk/internal/membership'
+import { isOnRing, type Topology } from '@ringhold/sdk/internal/protocol'
 import { agreementOf } from '../fleet/agreement.ts'
 import { type CacheTotals, cacheTotalsOf } from '../fleet/cache-totals.ts'
 import type { Finding } from '../fleet/finding.ts'

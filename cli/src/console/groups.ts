@@ -1,6 +1,6 @@
 /** Shows the Redis keys inside a group, which is the entry that holds all keys of one hash tag. */
 import { isUtf8 } from 'node:buffer'
-import { collectionJsonOf, collectionTypeOf } from '@ringhold/sdk/protocol'
+import { collectionJsonOf, collectionTypeOf } from '@ringhold/sdk/internal/protocol'
 import { keyTypeOf } from '../fleet/key-type.ts'
 
 export interface GroupedKey {
@@ -24,7 +24,7 @@ interface Entry {
 export async function groupedKeysOf({ value, contentType, ttlMs }: Entry): Promise<GroupedKey[] | undefined> {
   if (keyTypeOf(contentType) !== 'group') return undefined
   // The import is lazy, because it would slow down the start of every command.
-  const { StoredGroup } = await import('@ringhold/cache-node/groups')
+  const { StoredGroup } = await import('@ringhold/cache-node/internal/groups')
   // With a clock at 0, expiry times are TTLs.
   const group = new StoredGroup({ value, valueBytes: value.length, contentType, expiresAt: ttlMs }, 0)
   if (group.offsets.length === 0) return undefined

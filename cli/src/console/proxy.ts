@@ -1,7 +1,7 @@
 /** Proxies the page's API requests to a node unchanged. The console implements no cache commands itself. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { pipeline } from 'node:stream/promises'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { errorCodeOf } from '../exit-code.ts'
 import { httpClient, type NodeResponse } from '../fleet/http-client.ts'
 import { failureReasonOf, fetchTopology, isConnectionRefused } from '../fleet/node-api.ts'

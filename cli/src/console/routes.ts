@@ -2,7 +2,7 @@
  * The console's routes, and the access that each one needs. A request's URL is parsed once. The route is chosen from
  * the parsed path, and that same path is sent to a node, so the console and the node cannot read a request differently.
  */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 
 /**
  * - `public` needs no console key.

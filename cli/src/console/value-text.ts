@@ -1,6 +1,6 @@
 /** Converts stored bytes to the text of a form field and back, without losing a byte. */
 import { isUtf8 } from 'node:buffer'
-import { isWellFormed, RingholdError } from '@ringhold/sdk/protocol'
+import { isWellFormed, RingholdError } from '@ringhold/sdk/internal/protocol'
 
 /**
  * Browsers turn every line break of a text field into LF, so `crlf` marks text whose line breaks must be turned back into

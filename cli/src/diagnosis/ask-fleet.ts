@@ -1,5 +1,5 @@
 /** Sends one request to every node of a fleet, and records which nodes gave no answer and why. */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { failureReasonOf, type RequestOptions } from '../fleet/node-api.ts'
 import { type Seed, type Survey, type SurveyedMember, surveyFleet } from '../fleet/survey.ts'
 import { isMisdirected, type Target } from '../fleet/target.ts'

@@ -18,8 +18,8 @@ import {
   type PrefixUsage,
   prefixesMax,
   TokenSet,
-} from '@ringhold/cache-node/key-sizes'
-import { checkCacheName, checkKey, RingholdError } from '@ringhold/sdk/protocol'
+} from '@ringhold/cache-node/internal/key-sizes'
+import { checkCacheName, checkKey, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { fetchJson, type RequestOptions } from '../fleet/node-api.ts'
 import { type Seed, surveyFleet, targetsOf } from '../fleet/survey.ts'

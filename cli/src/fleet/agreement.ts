@@ -1,6 +1,6 @@
 /** Pure functions that compare the topologies reported by the nodes, to check whether the nodes agree. */
-import type { Status } from '@ringhold/sdk/membership'
-import type { Topology } from '@ringhold/sdk/protocol'
+import type { Status } from '@ringhold/sdk/internal/membership'
+import type { Topology } from '@ringhold/sdk/internal/protocol'
 import { byName } from './survey.ts'
 
 export interface Agreement {

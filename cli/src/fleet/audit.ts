@@ -4,7 +4,7 @@
  * The ring is never sent over the network: every node and client computes it independently. The audit therefore checks
  * that they all get the same result, and that every token has all its owners.
  */
-import { ringOf, type Topology } from '@ringhold/sdk/protocol'
+import { ringOf, type Topology } from '@ringhold/sdk/internal/protocol'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import { byName } from './survey.ts'
 

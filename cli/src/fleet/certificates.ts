@@ -13,8 +13,8 @@ import { isIP } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { decodeText, encodingOf } from '@ringhold/cache-node/settings'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { decodeText, encodingOf } from '@ringhold/cache-node/internal/settings'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { renamePatiently } from '../patient-rename.ts'
 
 const run = promisify(execFile)

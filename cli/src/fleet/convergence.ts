@@ -1,7 +1,7 @@
 /** Waits for the fleet to converge after a membership change, by polling every node's topology until they all agree. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Topology } from '@ringhold/sdk/protocol'
+import type { Topology } from '@ringhold/sdk/internal/protocol'
 import { hasConverged, statusIn } from './agreement.ts'
 import { fetchTopology } from './node-api.ts'
 

@@ -1,6 +1,6 @@
 /** The checks of `ringhold doctor`: pure functions that turn the nodes' responses into findings with advice. */
-import { longWaitMs, type NoticeName, noticeNames, operationNotices } from '@ringhold/cache-node/settings'
-import { messageBytesMax, type Topology } from '@ringhold/sdk/protocol'
+import { longWaitMs, type NoticeName, noticeNames, operationNotices } from '@ringhold/cache-node/internal/settings'
+import { messageBytesMax, type Topology } from '@ringhold/sdk/internal/protocol'
 import { bytesText, countText, percentText, plural, secondsText } from '../output/format.ts'
 import { printable } from '../output/terminal.ts'
 import { agreementOf } from './agreement.ts'

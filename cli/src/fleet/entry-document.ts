@@ -6,7 +6,14 @@
  * JSON cannot hold raw bytes, so a value that is not valid UTF-8 is written in a `base64` field instead of `text`.
  */
 import type { Entry } from '@ringhold/sdk'
-import { checkKey, checkTtlMs, defaultContentType, isWellFormed, packTags, RingholdError } from '@ringhold/sdk/protocol'
+import {
+  checkKey,
+  checkTtlMs,
+  defaultContentType,
+  isWellFormed,
+  packTags,
+  RingholdError,
+} from '@ringhold/sdk/internal/protocol'
 import { printable } from '../output/terminal.ts'
 
 /** Returns an entry's value and metadata as a JSON document. */

@@ -1,5 +1,5 @@
 /** A finding of `ringhold doctor`, which the console shows too. */
-import type { NoticeName, operationNotices } from '@ringhold/cache-node/settings'
+import type { NoticeName, operationNotices } from '@ringhold/cache-node/internal/settings'
 import type { NodeNotice } from './node-api.ts'
 
 export interface Finding {

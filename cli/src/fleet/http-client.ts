@@ -11,8 +11,8 @@
 import { addAbortListener } from 'node:events'
 import type { Socket } from 'node:net'
 import type { TlsOptions } from '@ringhold/sdk'
-import { withCaProblem } from '@ringhold/sdk/lane'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
+import { withCaProblem } from '@ringhold/sdk/internal/transport'
 import type { buildConnector, Dispatcher } from 'undici'
 
 export interface NodeRequest {

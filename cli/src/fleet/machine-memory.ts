@@ -1,5 +1,5 @@
 /** Reports the machines whose nodes may together use more memory than the machine has, for `doctor` and the console. */
-import { containerBytesFor, memoryBytesFor } from '@ringhold/cache-node/settings'
+import { containerBytesFor, memoryBytesFor } from '@ringhold/cache-node/internal/settings'
 import { bytesText, listText } from '../output/format.ts'
 import { printable } from '../output/terminal.ts'
 import { type Finding, notice } from './finding.ts'

@@ -1,5 +1,5 @@
 /** The findings about a fleet that serves, but could lose entries or has lost some, for `doctor` and the console. */
-import { isLocalHost } from '@ringhold/cache-node/settings'
+import { isLocalHost } from '@ringhold/cache-node/internal/settings'
 import { maxWeight } from '@ringhold/sdk/ring'
 import { bytesText, listText, percentText, plural } from '../output/format.ts'
 import { printable } from '../output/terminal.ts'

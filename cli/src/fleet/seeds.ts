@@ -2,8 +2,8 @@
  * Determines which nodes a command contacts: those that the user names, otherwise the local fleet, otherwise the
  * default URL.
  */
-import { listOf, withoutCredentials } from '@ringhold/cache-node/settings'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { listOf, withoutCredentials } from '@ringhold/cache-node/internal/settings'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { StateFolder } from '../local-fleet/state-folder.ts'
 
 /** The URL of the first node of a local fleet with default ports. */

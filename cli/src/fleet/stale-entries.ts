@@ -1,6 +1,6 @@
 /** Finds and names the stale values and cached misses of `getOrSet`, which ordinary reads and listings leave out. */
 import type { Cache } from '@ringhold/sdk'
-import { missingType, staleMsOf, unmarkedType } from '@ringhold/sdk/protocol'
+import { missingType, staleMsOf, unmarkedType } from '@ringhold/sdk/internal/protocol'
 import type { Context } from '../context.ts'
 import { inspectCache } from './with-cache.ts'
 

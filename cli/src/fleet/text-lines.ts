@@ -4,7 +4,7 @@
  */
 
 import { TextDecoder } from 'node:util'
-import { encodingOf } from '@ringhold/cache-node/settings'
+import { encodingOf } from '@ringhold/cache-node/internal/settings'
 
 /** A line of text and its 1-based line number. `text` is undefined if the line exceeded the length limit. */
 export interface TextLine {

@@ -5,9 +5,9 @@
  */
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { clientTlsOf, credentialAsPathIn, decodeText, type PemFile } from '@ringhold/cache-node/settings'
-import { renewedTls, type TlsContents } from '@ringhold/sdk/lane'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { clientTlsOf, credentialAsPathIn, decodeText, type PemFile } from '@ringhold/cache-node/internal/settings'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
+import { renewedTls, type TlsContents } from '@ringhold/sdk/internal/transport'
 
 /** Paths of the TLS files. They are absolute, because commands may run in any directory. */
 export interface TlsFiles {

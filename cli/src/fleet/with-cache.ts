@@ -1,6 +1,6 @@
 /** Provides an SDK client for the duration of a command. */
 import type { Cache, Ringhold } from '@ringhold/sdk'
-import { highestLimits, uncountedOption } from '@ringhold/sdk/protocol'
+import { highestLimits, uncountedOption } from '@ringhold/sdk/internal/protocol'
 import type { Context } from '../context.ts'
 
 /** The settings that a client needs to reach a fleet. */

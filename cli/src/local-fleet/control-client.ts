@@ -1,8 +1,8 @@
 /** The client side of the control socket, which commands use to talk to the local fleet's supervisor. */
 
 import { createConnection } from 'node:net'
-import { leaveMsMax } from '@ringhold/cache-node/settings'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { leaveMsMax } from '@ringhold/cache-node/internal/settings'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { ownCommand } from '../fleet/own-command.ts'
 import { type ControlReply, type ControlRequest, type ControlResult, messageBytesMax } from './control-protocol.ts'
 import type { StateFolder } from './state-folder.ts'

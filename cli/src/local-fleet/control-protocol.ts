@@ -3,7 +3,7 @@
  * line, and the connection closes. There is no authentication, because only the owner can enter the socket's directory
  * (mode 0700). On Windows, only its creator and administrators can write to a named pipe.
  */
-import type { ErrorCode } from '@ringhold/sdk/protocol'
+import type { ErrorCode } from '@ringhold/sdk/internal/protocol'
 import type { SettingsChange } from './node-process.ts'
 import type { NodeRecord } from './state-folder.ts'
 import type { Change, KillSignal } from './supervised-node.ts'

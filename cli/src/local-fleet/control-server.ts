@@ -1,7 +1,7 @@
 /** The server side of the control socket, which passes requests from commands to the supervisor. */
 import { chmodSync } from 'node:fs'
 import { createServer, type Server, type Socket } from 'node:net'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { errorCodeOf } from '../exit-code.ts'
 import { type ControlReply, type ControlRequest, messageBytesMax } from './control-protocol.ts'
 import type { SettingsChange } from './node-process.ts'

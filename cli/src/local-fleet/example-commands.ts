@@ -3,7 +3,7 @@
  * contain the fleet's ports, TLS files and state directory, and read its access token from that directory.
  */
 
-import { booleanOf } from '@ringhold/cache-node/settings'
+import { booleanOf } from '@ringhold/cache-node/internal/settings'
 import { ownCommand } from '../fleet/own-command.ts'
 import { tlsFilesOf } from '../fleet/tls.ts'
 import { mayWrite } from './fleet-security.ts'

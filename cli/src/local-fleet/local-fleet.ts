@@ -9,7 +9,7 @@
  */
 import { rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { RingholdError, type Topology } from '@ringhold/sdk/protocol'
+import { RingholdError, type Topology } from '@ringhold/sdk/internal/protocol'
 import { ConsoleServer } from '../console/console-server.ts'
 import { errorCodeOf } from '../exit-code.ts'
 import { waitForConvergence, waitUntil } from '../fleet/convergence.ts'

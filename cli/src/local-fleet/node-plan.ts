@@ -1,5 +1,5 @@
 /** Assigns names and consecutive ports to the nodes of a local fleet. */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 
 /** The host that every node of a local fleet listens on. */
 export const localHost = '127.0.0.1'

@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { localHost, type NodePlan, portMax, portsOf } from './node-plan.ts'
 
 /** Checks all planned ports. Rejects with RINGHOLD_PORT_IN_USE, or with RINGHOLD_BAD_CONFIG for a forbidden port. */

@@ -8,8 +8,8 @@
  * force only if a node runs with them.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { bytesOf } from '@ringhold/cache-node/settings'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { bytesOf } from '@ringhold/cache-node/internal/settings'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { errorCodeOf } from '../exit-code.ts'
 import { gatherEvidence } from '../fleet/evidence.ts'
 import type { NodeStats, RequestOptions } from '../fleet/node-api.ts'

@@ -1,8 +1,8 @@
 /** Validates a node's settings with the node's own rules, before a running node is stopped for them. */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { groupingCachesIn } from '@ringhold/cache-node/settings'
-import { errorTable, RingholdError } from '@ringhold/sdk/protocol'
+import { groupingCachesIn } from '@ringhold/cache-node/internal/settings'
+import { errorTable, RingholdError } from '@ringhold/sdk/internal/protocol'
 
 const checkedWithinMs = 30_000
 /** The start of every refusal's detail. The reason follows. */

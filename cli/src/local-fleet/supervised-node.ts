@@ -11,7 +11,7 @@
  * A node that the user stopped stays down. A node that crashed is restarted according to the restart policy. A node
  * that exits because another program has taken its RESP port is started again at once with a free one.
  */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { clientUrlOf, type NodePlan, peerUrlOf, type Scheme } from './node-plan.ts'
 import {
   type Exit,

@@ -2,8 +2,8 @@
  * The supervisor manages all node processes of a local fleet and chooses their seeds. It knows nothing about the ring
  * or membership: commands query the nodes over HTTP to find out whether the fleet has noticed a change.
  */
-import { groupingCachesIn } from '@ringhold/cache-node/settings'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { groupingCachesIn } from '@ringhold/cache-node/internal/settings'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { type NodePlan, type PortRange, planNext, resolveName } from './node-plan.ts'
 import { envOf, type NodeSettings, plainVariablesOf, type SettingsChange, schemeOf } from './node-process.ts'
 import { noFreePort, refusalOf, withFreeRespPort } from './port-check.ts'

@@ -1,5 +1,5 @@
 /** Words an error's advice for users of the CLI, who set flags and variables instead of the SDK's options. */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 
 const cliTerms = [
   ['`nodes`', '--seeds or RINGHOLD_NODES'],

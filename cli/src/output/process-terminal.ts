@@ -10,7 +10,7 @@
  */
 import { fstatSync, writeFileSync } from 'node:fs'
 import { Writable } from 'node:stream'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { exitCodes } from '../exit-code.ts'
 import { isTerminal } from './escaping.ts'
 import { errorLine, type Terminal } from './report.ts'

@@ -3,7 +3,7 @@
  * stdout. Status messages and errors go to stderr, so that pipes carry only data.
  */
 import type { Writable } from 'node:stream'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { type ExitCode, errorCodeOf, exitCodes } from '../exit-code.ts'
 import { groupPrefix } from '../fleet/key-type.ts'
 import { messageOf } from './advice.ts'

@@ -6,7 +6,7 @@
 import { once } from 'node:events'
 import type { Writable } from 'node:stream'
 import { styleText } from 'node:util'
-import type { Status } from '@ringhold/sdk/membership'
+import type { Status } from '@ringhold/sdk/internal/membership'
 import { SingleBar } from 'cli-progress'
 import { isTerminal, trusted, unescaped, unicodeEscapeOf } from './escaping.ts'
 

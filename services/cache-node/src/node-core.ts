@@ -9,7 +9,7 @@
  * A driver performs the I/O effects of both state machines in order. It passes every other effect to this class, and
  * performs the effects that it gets back.
  */
-import type { View } from '@ringhold/sdk/membership'
+import type { View } from '@ringhold/sdk/internal/membership'
 import type { Ring, RingInput } from '@ringhold/sdk/ring'
 import { Membership, type MembershipEffect, type MembershipOptions } from './membership/membership.ts'
 import { RingOfView } from './membership/ring-of-view.ts'

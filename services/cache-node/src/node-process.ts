@@ -1,7 +1,7 @@
 /** Runs a node as a process: reads the configuration from the environment, handles signals and sets the exit code. */
 import { debuglog } from 'node:util'
-import { keepTicksFast } from '@ringhold/sdk/lane'
-import { isAssertionFailure, selfChecks } from '@ringhold/sdk/protocol'
+import { isAssertionFailure, selfChecks } from '@ringhold/sdk/internal/protocol'
+import { keepTicksFast } from '@ringhold/sdk/internal/transport'
 import closeWithGrace from 'close-with-grace'
 import { configOf } from './config/config.ts'
 import { checkContainer, containerLimit, serviceVariables, withParentLimits } from './config/container.ts'

@@ -1,4 +1,4 @@
-/** The `@ringhold/cache-node/settings` entry point, with which the CLI reads settings as a node does. It is unstable. */
+/** The `@ringhold/cache-node/internal/settings` entry point, with which the CLI reads settings as a node does. It is unstable. */
 
 export { allocatorEnv } from './config/allocator.ts'
 export { groupingCachesIn } from './config/caches-variable.ts'

@@ -1,5 +1,5 @@
 /** Creates and starts nodes, and formats what a node process prints: its log, its errors and its help text. */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { type Logger, pino } from 'pino'
 import { configWithin, type NodeConfig, variables } from './config/config.ts'
 import type { MembershipSettings } from './membership/settings.ts'

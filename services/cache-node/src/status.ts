@@ -1,8 +1,8 @@
 /** Builds the data for a node's topology, statistics, metrics, explain and health endpoints. */
 import { totalmem } from 'node:os'
 import { performance } from 'node:perf_hooks'
-import type { Member, View } from '@ringhold/sdk/membership'
-import { collectionTypeOf, selfChecks, type Topology } from '@ringhold/sdk/protocol'
+import type { Member, View } from '@ringhold/sdk/internal/membership'
+import { collectionTypeOf, selfChecks, type Topology } from '@ringhold/sdk/internal/protocol'
 import { hash32, type Ring, tokenCount } from '@ringhold/sdk/ring'
 import { leadsTo } from './config/addresses.ts'
 import type { Caches } from './config/caches.ts'

@@ -1,7 +1,7 @@
 import { PassThrough } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { Ringhold } from '@ringhold/sdk'
-import { parseTags } from '@ringhold/sdk/protocol'
+import { parseTags } from '@ringhold/sdk/internal/protocol'
 import fc from 'fast-check'
 import { run } from '#cli/program.js'
 import { test } from '#tap'

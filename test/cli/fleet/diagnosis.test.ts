@@ -1,4 +1,4 @@
-import type { Status } from '@ringhold/sdk/membership'
+import type { Status } from '@ringhold/sdk/internal/membership'
 import { diagnose, type Evidence, strictFindings } from '#cli/fleet/diagnosis.js'
 import type { NodeHealth, NodeStats } from '#cli/fleet/node-api.js'
 import type { SurveyedMember } from '#cli/fleet/survey.js'

@@ -1,4 +1,4 @@
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { fill } from '#cli/fleet/fill-run.js'
 import { test } from '#tap'
 

@@ -1,4 +1,4 @@
-import type { Status } from '@ringhold/sdk/membership'
+import type { Status } from '@ringhold/sdk/internal/membership'
 import { summaryOf } from '#cli/commands/doctor.js'
 import type { Evidence } from '#cli/fleet/diagnosis.js'
 import type { NodeStats } from '#cli/fleet/node-api.js'

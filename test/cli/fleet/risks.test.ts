@@ -1,4 +1,4 @@
-import { ringOf } from '@ringhold/sdk/protocol'
+import { ringOf } from '@ringhold/sdk/internal/protocol'
 import { summaryOf } from '#cli/commands/doctor.js'
 import { snapshotOf } from '#cli/console/fleet-snapshot.js'
 import { diagnose, type Evidence, strictFindings } from '#cli/fleet/diagnosis.js'

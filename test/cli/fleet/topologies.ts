@@ -1,5 +1,5 @@
-import type { Status } from '@ringhold/sdk/membership'
-import { ringOf, type Topology } from '@ringhold/sdk/protocol'
+import type { Status } from '@ringhold/sdk/internal/membership'
+import { ringOf, type Topology } from '@ringhold/sdk/internal/protocol'
 import type { Survey, SurveyedMember } from '#cli/fleet/survey.js'
 
 /** Returns the topology that a node with these member statuses would report, including the correct ring checksum. */

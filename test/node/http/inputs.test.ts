@@ -1,5 +1,5 @@
 /** Requests as people write them. test/long/http-inputs.long.ts tries every single input on every route. */
-import { batchBytesMax } from '@ringhold/sdk/protocol'
+import { batchBytesMax } from '@ringhold/sdk/internal/protocol'
 import { Check } from 'typebox/schema'
 import { parsedCharsMax } from '#node/http/inputs/unused-body.js'
 import { warningCharsMax } from '#node/http/inputs/warnings.js'

@@ -1,4 +1,4 @@
-import { defaultLimits } from '@ringhold/sdk/protocol'
+import { defaultLimits } from '@ringhold/sdk/internal/protocol'
 import { Ring } from '@ringhold/sdk/ring'
 import inject, { type InjectOptions, type Response } from 'light-my-request'
 import { pino } from 'pino'

@@ -1,4 +1,4 @@
-import { cachesMax } from '@ringhold/sdk/protocol'
+import { cachesMax } from '@ringhold/sdk/internal/protocol'
 import { PrefixTable, prefixesMax, TokenSet } from '#node/key-sizes/index.js'
 import { prefixLevelBytesMax } from '#node/key-sizes/page.js'
 import { type SizeRequest, SizeScans, sizePageMsMax, sizeRequestsMax } from '#node/key-sizes/size-scans.js'

@@ -1,4 +1,4 @@
-import { AwakeClock } from '@ringhold/sdk/membership'
+import { AwakeClock } from '@ringhold/sdk/internal/membership'
 import type { ProbeFailure } from '#node/membership/exchanges.js'
 import { Fence } from '#node/membership/fence.js'
 import { LocalHealth } from '#node/membership/local-health.js'

@@ -1,4 +1,4 @@
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { problemReply } from '#node/net/problems.js'
 import { test } from '#tap'
 

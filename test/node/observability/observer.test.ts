@@ -1,4 +1,4 @@
-import type { Member, Status } from '@ringhold/sdk/membership'
+import type { Member, Status } from '@ringhold/sdk/internal/membership'
 import type { NodeEvent } from '#node/observability/event-log.js'
 import { Observer } from '#node/observability/observer.js'
 import { test } from '#tap'

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Ringhold } from '@ringhold/sdk'
-import { highestLimits } from '@ringhold/sdk/protocol'
+import { highestLimits } from '@ringhold/sdk/internal/protocol'
 import { lineOf } from '#node/auth/token-list.js'
 import { OversizedWrites, oversizedKeysMax } from '#node/observability/oversized-writes.js'
 import { test } from '#tap'

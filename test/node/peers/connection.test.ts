@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { Duplex } from 'node:stream'
-import { defaultLimits, RingholdError } from '@ringhold/sdk/protocol'
+import { defaultLimits, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { sliceMs } from '#node/net/time-slice.js'
 import { Connection, unreadBytesMax } from '#node/peers/connection.js'
 import { PeerReader } from '#node/replication/wire/peer-reader.js'

@@ -6,7 +6,7 @@ import { until } from '#support/until.js'
 import { type Test, test } from '#tap'
 
 const plant = `
-  import { assert } from '${import.meta.resolve('@ringhold/sdk/protocol')}'
+  import { assert } from '${import.meta.resolve('@ringhold/sdk/internal/protocol')}'
   import { ReplicationEngine } from '${import.meta.resolve('#node/replication/engine.js')}'
   const { execute } = ReplicationEngine.prototype
   ReplicationEngine.prototype.execute = function (command, ...rest) {

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { Ringhold } from '@ringhold/sdk'
-import { keyPath, ringOf, type Topology } from '@ringhold/sdk/protocol'
+import { keyPath, ringOf, type Topology } from '@ringhold/sdk/internal/protocol'
 import { startProcess } from '#support/node-process.js'
 import { patienceMs, until } from '#support/until.js'
 import { test } from '#tap'

@@ -1,5 +1,5 @@
 /** A small fleet with slow links, for tests that count what the writes of one key cost. */
-import { type ByteCommand, type Operation, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, type Operation, type Outcome, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { operationCommand } from '#node/operations/typed/commands.js'
 import { NodeCommand } from '#node/replication/node-command.js'
 import { operationOf, type RedisCommand } from './operations.ts'

@@ -1,5 +1,5 @@
 /** Tests how the replication engine behaves when its queues and tables are full. */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { EvictionNotices } from '#node/replication/rebalance/evictions.js'
 import { FetchedKeys } from '#node/replication/rebalance/pull-filter.js'
 import { RetainedAccount } from '#node/replication/retained-account.js'

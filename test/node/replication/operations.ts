@@ -1,5 +1,5 @@
 /** Builds the operations that the Redis port would send, and decodes batches of forwarded commands. */
-import { FrameReader, type Outcome, type RingholdError, readAnswer } from '@ringhold/sdk/protocol'
+import { FrameReader, type Outcome, type RingholdError, readAnswer } from '@ringhold/sdk/internal/protocol'
 import { encodeProgram, groupFlag, type KeyArguments } from '#node/operations/wire/program.js'
 import { Request } from '#node/operations/wire/request.js'
 import { NodeCommand } from '#node/replication/node-command.js'

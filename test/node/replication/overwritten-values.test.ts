@@ -1,5 +1,5 @@
 /** Tests that an overwritten value does not return after the newer one has gone without a tombstone. */
-import { encodeTag, packTags } from '@ringhold/sdk/protocol'
+import { encodeTag, packTags } from '@ringhold/sdk/internal/protocol'
 import { dataParts } from '#node/replication/data-parts.js'
 import { tagHash } from '#node/store/tag-log.js'
 import { test } from '#tap'

@@ -2,7 +2,7 @@
  * A test harness for rebalancing and anti-entropy repair. It runs a few nodes without sockets, on a network in virtual
  * time. The test assigns token ownership directly. A message takes 1 ms unless the test overrides that.
  */
-import type { Member, Status, View } from '@ringhold/sdk/membership'
+import type { Member, Status, View } from '@ringhold/sdk/internal/membership'
 import type { DataRequest } from '#node/replication/anti-entropy/peer-request-handler.js'
 import type { ReplicationContext } from '#node/replication/context.js'
 import { type DataParts, dataParts } from '#node/replication/data-parts.js'

@@ -1,4 +1,4 @@
-import { highestLimits } from '@ringhold/sdk/protocol'
+import { highestLimits } from '@ringhold/sdk/internal/protocol'
 import { accountSizesFor } from '#node/memory/sizes.js'
 import { SavedReplies } from '#node/replication/dedup/saved-replies.js'
 import { RetainedAccount } from '#node/replication/retained-account.js'

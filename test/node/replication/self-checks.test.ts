@@ -1,5 +1,5 @@
 /** The invariants of the write path, and what a broken one does to other commands. */
-import { assert, FrameWriter, RingholdError, writeOutcome } from '@ringhold/sdk/protocol'
+import { assert, FrameWriter, RingholdError, writeOutcome } from '@ringhold/sdk/internal/protocol'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
 import { Write } from '#node/replication/commands/in-flight-write.js'
 import { reduced } from '#node/replication/counts.js'

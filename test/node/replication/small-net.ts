@@ -2,8 +2,8 @@
  * A test harness that runs the replication engines of a few nodes on a network in virtual time. A message takes 1 ms
  * unless the test overrides that. There is no gossip: the test sets each node's membership view.
  */
-import type { Member, Status, View } from '@ringhold/sdk/membership'
-import { type ByteCommand, highestLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import type { Member, Status, View } from '@ringhold/sdk/internal/membership'
+import { type ByteCommand, highestLimits, type Outcome, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { RingOfView } from '#node/membership/ring-of-view.js'
 import { operate } from '#node/operations/operate.js'
 import { type CommandResult, HIT_IN_SINK } from '#node/replication/commands/command-result.js'

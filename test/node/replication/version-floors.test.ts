@@ -2,7 +2,7 @@
  * Tests version floors, which keep deleted entries from reappearing after a node has dropped their tombstones. The test
  * nodes have memory for only a few tombstones and tag invalidations.
  */
-import { encodeTag, packTags } from '@ringhold/sdk/protocol'
+import { encodeTag, packTags } from '@ringhold/sdk/internal/protocol'
 import { dataParts } from '#node/replication/data-parts.js'
 import { tagHash } from '#node/store/tag-log.js'
 import { test } from '#tap'

@@ -1,4 +1,4 @@
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { dataParts } from '#node/replication/data-parts.js'
 import type { ScanPosition } from '#node/replication/wire/messages.js'
 import type { ScanPage, ScanRequest } from '#node/scans/scan.js'

@@ -3,7 +3,7 @@
  * bytes as the general reply encoder.
  */
 
-import { FrameWriter, writeOutcome } from '@ringhold/sdk/protocol'
+import { FrameWriter, writeOutcome } from '@ringhold/sdk/internal/protocol'
 import fc from 'fast-check'
 import { ttlMsLeft } from '#node/replication/hit-sink.js'
 import { HitFrame } from '#node/session/hit-frame.js'

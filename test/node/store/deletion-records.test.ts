@@ -1,4 +1,4 @@
-import { cachesMax, encodeTag, packTags } from '@ringhold/sdk/protocol'
+import { cachesMax, encodeTag, packTags } from '@ringhold/sdk/internal/protocol'
 import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
 import type { Entry, KeyLocation } from '#node/store/store.js'
 import { tagHash } from '#node/store/tag-log.js'

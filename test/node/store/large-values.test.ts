@@ -1,6 +1,6 @@
 /** Tests that the store stays within its segment limit when values have the maximum allowed size. */
 
-import { packTags } from '@ringhold/sdk/protocol'
+import { packTags } from '@ringhold/sdk/internal/protocol'
 import { ByteStore } from '#node/store/byte-store.js'
 import type { KeyLocation } from '#node/store/store.js'
 import { type Test, test } from '#tap'

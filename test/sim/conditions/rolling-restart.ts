@@ -2,7 +2,7 @@
  * Restarts a fleet node by node, with a list of seeds of any shape. Entries are modelled by the set of processes that
  * have them: a leaving process passes them to the live members that it knows.
  */
-import { isGone } from '@ringhold/sdk/membership'
+import { isGone } from '@ringhold/sdk/internal/membership'
 import { type SimProcess, urlOf } from '../fleet.ts'
 import { type ConditionsRun, isAlive, namesOf } from './run.ts'
 

@@ -1,5 +1,5 @@
 /** The state of one simulated run under the conditions of real networks, and the violations that it has found. */
-import { isOnRing } from '@ringhold/sdk/protocol'
+import { isOnRing } from '@ringhold/sdk/internal/protocol'
 import { SimFleet, type SimProcess, urlOf } from '../fleet.ts'
 import { describe } from '../scenario.ts'
 

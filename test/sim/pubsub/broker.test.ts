@@ -1,4 +1,4 @@
-import { channelBytesMax, messageBytesMax } from '@ringhold/sdk/protocol'
+import { channelBytesMax, messageBytesMax } from '@ringhold/sdk/internal/protocol'
 import { backlogBytesMax } from '#node/memory/sizes.js'
 import { publishersMax } from '#node/pubsub/broker.js'
 import { peerSilenceMsMax } from '#node/pubsub/remote-broker.js'

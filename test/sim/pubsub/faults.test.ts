@@ -1,5 +1,5 @@
 /** Numbered messages under random faults. `PUBSUB_SEEDS=10000` runs more seeds. */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { test } from '#tap'
 import { sampledRuns } from '../../sample.ts'
 import { publication, type Recorder, type SimNode, World } from './world.ts'

@@ -1,5 +1,5 @@
 /** Tests that the subscriptions of one access token take neither the time nor the memory of another. */
-import { channelBytesMax, RingholdError } from '@ringhold/sdk/protocol'
+import { channelBytesMax, RingholdError } from '@ringhold/sdk/internal/protocol'
 import fc from 'fast-check'
 import type { Grants } from '#node/pubsub/grants.js'
 import type { Kind } from '#node/pubsub/message.js'

@@ -3,7 +3,7 @@
  * connection: it waits while the network is partitioned or the receiver is frozen, fails after the link's timeout, and
  * can still arrive after that.
  */
-import { isGone, type View } from '@ringhold/sdk/membership'
+import { isGone, type View } from '@ringhold/sdk/internal/membership'
 import { Broker, type BrokerRequest } from '#node/pubsub/broker.js'
 import type { BrokerResult } from '#node/pubsub/exchange.js'
 import { type Grants, unrestrictedGrants } from '#node/pubsub/grants.js'

@@ -1,4 +1,4 @@
-import type { ByteCommand } from '@ringhold/sdk/protocol'
+import type { ByteCommand } from '@ringhold/sdk/internal/protocol'
 import { test } from '#tap'
 import { findDivergence } from './convergence.ts'
 import { cacheName as cache, contentType, keysOf, type SimKey } from './keys.ts'

@@ -3,7 +3,7 @@
  * the sender do not affect it. The buffers of a received message are overwritten as soon as its handler returns, which
  * exposes code that keeps them without copying.
  */
-import { assert } from '@ringhold/sdk/protocol'
+import { assert } from '@ringhold/sdk/internal/protocol'
 import type { RecordMemory } from '#node/replication/commands/replica-logs.js'
 import { NodeCommand } from '#node/replication/node-command.js'
 import { TokenSet } from '#node/replication/token-set.js'

@@ -18,7 +18,7 @@
  *   - While no link has failed, a hedged read sees every write that was acknowledged with all copies before it began.
  *     This also holds while nodes are paused, and a paused coordinator serves no read once its replica has taken over.
  */
-import { ackOf, type ByteCommand, conditionOf, type Outcome } from '@ringhold/sdk/protocol'
+import { ackOf, type ByteCommand, conditionOf, type Outcome } from '@ringhold/sdk/internal/protocol'
 import { decodeResult, Program } from '#node/operations/wire/program.js'
 import { operationOf } from '#node/replication/wire/forwarded.js'
 import type { Change } from '#node/store/store.js'

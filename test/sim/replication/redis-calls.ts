@@ -6,7 +6,7 @@
  *      set               SET [NX | XX] GET       delete    GET and DEL
  *      take              GETDEL
  */
-import type { ByteCommand, Hit, Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import type { ByteCommand, Hit, Outcome, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { decodeResult, unexecutedIn } from '#node/operations/wire/program.js'
 import { lateAfterMs } from '#node/replication/commands/late-writes.js'
 import { NodeCommand } from '#node/replication/node-command.js'

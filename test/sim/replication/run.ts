@@ -4,7 +4,7 @@
  *  start ─► inject faults ─► heal ─► converge ─► traffic without faults ─► converge ─► final checks
  */
 
-import { type RingholdError, selfChecks } from '@ringhold/sdk/protocol'
+import { type RingholdError, selfChecks } from '@ringhold/sdk/internal/protocol'
 import { findDivergence, findLostWrite } from './convergence.ts'
 import type { Plan } from './plan.ts'
 import { World } from './world.ts'

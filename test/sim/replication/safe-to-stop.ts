@@ -3,7 +3,7 @@
  * nodes as the replication factor. The same must hold for each ring token alone, which finds a fault even if another
  * token keeps the command waiting. docs/internals/faults.md names every exception, under "Settled too early".
  */
-import type { Topology } from '@ringhold/sdk/protocol'
+import type { Topology } from '@ringhold/sdk/internal/protocol'
 import type { Evidence } from '#cli/fleet/diagnosis.js'
 import { unreadinessOf } from '#cli/fleet/readiness.js'
 import { mergeMembers } from '#cli/fleet/survey.js'

@@ -2,8 +2,8 @@
  * A simulated client. It drives the SDK's real router and circuit breakers in virtual time, where the SDK itself drives
  * them with promises.
  */
-import type { ByteCommand, Command, Outcome } from '@ringhold/sdk/protocol'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import type { ByteCommand, Command, Outcome } from '@ringhold/sdk/internal/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
 import { Breaker } from '#sdk/fleet/breaker.js'
 import {

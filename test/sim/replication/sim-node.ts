@@ -6,8 +6,8 @@
  *                                                           │ store and clock events ─► oracle
  */
 
-import { isGone, type Member } from '@ringhold/sdk/membership'
-import { assert, type ByteCommand, defaultLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import { isGone, type Member } from '@ringhold/sdk/internal/membership'
+import { assert, type ByteCommand, defaultLimits, type Outcome, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { type Ring, seedOfFleet } from '@ringhold/sdk/ring'
 import type { Membership, MembershipEffect, PeerMessage } from '#node/membership/membership.js'
 import { announceMsMax, defaultSettings } from '#node/membership/settings.js'

@@ -2,7 +2,7 @@
  * The simulator's main workload: random clients run operations on random keys. The load is open-loop, so new operations
  * start without waiting for earlier ones.
  */
-import type { ByteCommand, Condition } from '@ringhold/sdk/protocol'
+import type { ByteCommand, Condition } from '@ringhold/sdk/internal/protocol'
 import { bytesMaxMin } from '#node/store/byte-store.js'
 import { bytesOf, cacheName, contentType, type SimKey } from './keys.ts'
 import { callTimeoutMs, type Ending, type SimClient } from './sim-client.ts'

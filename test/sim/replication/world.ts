@@ -4,7 +4,7 @@
  * Everything happens in a scheduled event, and all randomness derives from the seed. The same plan therefore produces
  * the same sequence of events, which the trace hash verifies.
  */
-import { isGone, type Member } from '@ringhold/sdk/membership'
+import { isGone, type Member } from '@ringhold/sdk/internal/membership'
 import type { PeerMessage } from '#node/membership/membership.js'
 import type { PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
 import { commandsIn } from '../../node/replication/operations.ts'

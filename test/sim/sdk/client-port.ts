@@ -3,7 +3,7 @@
  * services/cache-node/src/listeners.ts does, and replaces only HTTP and the sockets.
  */
 import type { IncomingMessage } from 'node:http'
-import { defaultLimits, type RingholdError, type Topology } from '@ringhold/sdk/protocol'
+import { defaultLimits, type RingholdError, type Topology } from '@ringhold/sdk/internal/protocol'
 import type { NodeConfig } from '#node/config/config.js'
 import { Accounts } from '#node/memory/accounts.js'
 import { accountSizesFor } from '#node/memory/sizes.js'

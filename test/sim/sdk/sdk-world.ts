@@ -1,5 +1,5 @@
 /** A simulated fleet (../replication/world.ts) whose nodes have client ports, and the real clients that use them. */
-import { type RingholdError, selfChecks } from '@ringhold/sdk/protocol'
+import { type RingholdError, selfChecks } from '@ringhold/sdk/internal/protocol'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
 import type { RingholdOptions } from '#sdk/options.js'
 import { findDivergence } from '../replication/convergence.ts'

@@ -2,7 +2,7 @@
  * Checks that two kinds of write can share a busy key. They alternate at 1,000 calls per second, and must behave as the
  * same calls do on another key when each waits for the one before.
  */
-import { bucketType } from '@ringhold/sdk/protocol'
+import { bucketType } from '@ringhold/sdk/internal/protocol'
 import type { Cache } from '#sdk/cache.js'
 import type { Application } from './application.ts'
 import { type Ended, offer, timed } from './open-load.ts'

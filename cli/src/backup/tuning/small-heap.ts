@@ -1,5 +1,5 @@
 import { getHeapSpaceStatistics } from 'node:v8'
-import { setV8Flag } from '@ringhold/cache-node/settings'
+import { setV8Flag } from '@ringhold/cache-node/internal/settings'
 
 /**
  * The young generation stops growing once a semi-space exceeds this size, which happens at 16 MiB. With V8's initial

@@ -6,7 +6,7 @@
  */
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
-import { headerNames, RingholdError } from '@ringhold/sdk/protocol'
+import { headerNames, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import { WatchedFiles } from '../config/watched-files.ts'
 import { AccessTokenError } from '../net/problems.ts'

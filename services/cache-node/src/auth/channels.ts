@@ -3,7 +3,7 @@
  * An access token without such words may use all channels only if it has no entries for single caches, so that one that
  * is limited to some caches gains nothing.
  */
-import type { RingholdError } from '@ringhold/sdk/protocol'
+import type { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { AccessTokenError } from '../net/problems.ts'
 import { quoted } from '../net/validation-errors.ts'
 import { covers, type Grant, type Grants, unrestrictedGrants } from '../pubsub/grants.ts'

@@ -6,7 +6,7 @@
  *      write      change, delete, lease, invalidate by tag
  *      admin      clear a cache, or all keys with a prefix
  */
-import { type ByteCommand, RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { AccessTokenError } from '../net/problems.ts'
 import { quoted } from '../net/validation-errors.ts'
 import type { ChannelGrant } from './channels.ts'

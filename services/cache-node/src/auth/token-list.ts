@@ -9,7 +9,7 @@
  *      anonymous                           read
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
-import { checkCacheName, RingholdError } from '@ringhold/sdk/protocol'
+import { checkCacheName, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { linesOf } from '../config/text-file.ts'
 import { type ChannelGrant, parseChannelGrant } from './channels.ts'
 import { type Permission, type Principal, permissions } from './principal.ts'

@@ -1,6 +1,6 @@
 /** Reads the value of RINGHOLD_CACHES, which is either JSON or the path of a file. */
 import { readFileSync, statSync } from 'node:fs'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { type Caches, groupingCachesOf, readCaches } from './caches.ts'
 import { pathText, walkJson } from './json-source.ts'
 import { readFailure } from './start-failures.ts'

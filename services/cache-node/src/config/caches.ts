@@ -14,7 +14,7 @@ import {
   type Limits,
   RingholdError,
   timestampMarginMs,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { NodeCommand } from '../replication/node-command.ts'
 
 /** The settings of one cache. Omitted settings take the defaults that apply to all caches. */

@@ -3,8 +3,8 @@
  * and all outgoing peer connections use them. Read `options` for each new connection instead of caching it.
  */
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
-import { checkCaFile } from '@ringhold/sdk/lane'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
+import { checkCaFile } from '@ringhold/sdk/internal/transport'
 import { checkTlsFiles, type PemFile, salvagedCa, type TlsFileInfo, validityProblemOf } from './tls-files.ts'
 import { WatchedFiles } from './watched-files.ts'
 

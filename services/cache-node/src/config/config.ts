@@ -2,7 +2,7 @@
  * Reads a node's configuration from RINGHOLD_* environment variables. One schema validates them and generates `--help`.
  */
 import { hostname, totalmem } from 'node:os'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { maxWeight } from '@ringhold/sdk/ring'
 import type { Static } from 'typebox'
 import * as Type from 'typebox'

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs'
 import { totalmem } from 'node:os'
 import { posix } from 'node:path'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { accountSizesFor, containerBytesFor, memoryBytesFor, totalOf } from '../memory/sizes.ts'
 import { bytesMaxMin } from '../store/byte-store.ts'
 

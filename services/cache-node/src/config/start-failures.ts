@@ -6,7 +6,7 @@
  *                     is still in use, a seed of another fleet, a file system that does not respond.
  */
 import { isIP } from 'node:net'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 
 /** The address of one of the node's ports. */
 export interface ListenAddress {

@@ -4,7 +4,7 @@
  */
 import { BlockList, isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { TemporaryConfigError } from './start-failures.ts'
 import { withoutCredentials } from './values.ts'
 

@@ -4,8 +4,8 @@
  * type than the certificate's.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
-import { caProblemOf } from '@ringhold/sdk/lane'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
+import { caProblemOf } from '@ringhold/sdk/internal/transport'
 import { allowsUsage } from '../peers/peer-certificate.ts'
 
 /** The path of a PEM file, with the variable that sets it and the file's contents. */

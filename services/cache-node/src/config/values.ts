@@ -1,11 +1,11 @@
 /**
  * Parses settings in the forms that people type: with quotes and spaces, as lists, as booleans and as sizes. The node
- * and the CLI share these rules through `@ringhold/cache-node/settings`.
+ * and the CLI share these rules through `@ringhold/cache-node/internal/settings`.
  */
 import { existsSync } from 'node:fs'
-import { unquoted } from '@ringhold/sdk/protocol'
+import { unquoted } from '@ringhold/sdk/internal/protocol'
 
-export { unquoted, withoutCredentials } from '@ringhold/sdk/protocol'
+export { unquoted, withoutCredentials } from '@ringhold/sdk/internal/protocol'
 
 /** The values of RINGHOLD_HOST that stand for all of the machine's addresses. */
 export const wildcards: ReadonlySet<string> = new Set(['0.0.0.0', '::', '*'])

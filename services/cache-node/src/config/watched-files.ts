@@ -5,7 +5,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
 import { readFailure } from './start-failures.ts'

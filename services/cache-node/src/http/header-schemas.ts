@@ -1,5 +1,5 @@
 /** Describes the request and response headers for the OpenAPI document. The route handlers parse headers themselves. */
-import { headerNames, tagBytesMax, tagsMax } from '@ringhold/sdk/protocol'
+import { headerNames, tagBytesMax, tagsMax } from '@ringhold/sdk/internal/protocol'
 import * as Type from 'typebox'
 
 const text = (description: string) => Type.String({ description })

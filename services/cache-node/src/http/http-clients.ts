@@ -1,7 +1,7 @@
 /** Connects the requests of the client port to the client list and the slow log. */
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { FastifyInstance } from 'fastify'
 import type { Authorizer } from '../auth/authorizer.ts'
 import type { AccessRequest } from '../auth/principal.ts'

@@ -1,5 +1,5 @@
 /** The schema of an error reply (RFC 9457), for the OpenAPI document. */
-import { missReasons, type Problem } from '@ringhold/sdk/protocol'
+import { missReasons, type Problem } from '@ringhold/sdk/internal/protocol'
 import type { TSchema } from 'typebox'
 import * as Type from 'typebox'
 

@@ -1,5 +1,5 @@
 /** Schema fragments that several routes share. */
-import type { Ack } from '@ringhold/sdk/protocol'
+import type { Ack } from '@ringhold/sdk/internal/protocol'
 import type { TObject, TProperties, TSchema } from 'typebox'
 import * as Type from 'typebox'
 import type { ResponseHeader } from './header-schemas.ts'

@@ -6,7 +6,7 @@
  * The node works on one page at a time, so neither its memory nor the delay of other clients grows with the requests.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { TokenSet } from '../replication/token-set.ts'
 import type { ByteStore } from '../store/byte-store.ts'
 import { type KeySelection, PageBuilder, type SizeSummary } from './page.ts'

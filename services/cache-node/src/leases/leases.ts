@@ -18,7 +18,7 @@
  * The turns of `update` and `withLock` (turns.ts) are requested with the same command, and end on the same events.
  */
 
-import { type Condition, InFlightMap, isLockTurn, listsTurn, lockType } from '@ringhold/sdk/protocol'
+import { type Condition, InFlightMap, isLockTurn, listsTurn, lockType } from '@ringhold/sdk/internal/protocol'
 import { hash32, hash32Bytes } from '@ringhold/sdk/ring'
 import { loadKeyBytesMax } from '../memory/sizes.ts'
 import { tagHashes } from '../store/tag-log.ts'

@@ -3,7 +3,7 @@
  * the peer is gone. The list also has the links that keep other nodes off the ring, because those nodes count as gone,
  * and tools would not query them. Nothing here changes a member's status.
  */
-import type { Member } from '@ringhold/sdk/membership'
+import type { Member } from '@ringhold/sdk/internal/membership'
 import type { MembershipCore } from './core.ts'
 import { checkLink, describeLink } from './link-check.ts'
 import type { MessageBuilder } from './message-builder.ts'

@@ -3,7 +3,7 @@
  * flight and the time of the current input. The parts have no clock or sockets of their own. They read `now` and
  * `awake`, and append to `effects`.
  */
-import type { AwakeClock, Member } from '@ringhold/sdk/membership'
+import type { AwakeClock, Member } from '@ringhold/sdk/internal/membership'
 import { BroadcastQueue } from './broadcast-queue.ts'
 import type { MembershipEffect } from './effect.ts'
 import { type ExchangeOutcome, Exchanges } from './exchanges.ts'

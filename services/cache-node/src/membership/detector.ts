@@ -8,7 +8,7 @@
  *
  * A joining or leaving member is not on the ring, so it skips the suspect state and is immediately marked dead or left.
  */
-import { isGone, type Member, type Status } from '@ringhold/sdk/membership'
+import { isGone, type Member, type Status } from '@ringhold/sdk/internal/membership'
 import type { MembershipCore } from './core.ts'
 import { type ExchangeOutcome, type ProbeFailure, probeFailureOf } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'

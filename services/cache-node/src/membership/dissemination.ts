@@ -3,7 +3,7 @@
  * broadcasts are piggybacked on those messages. Status changes are sent immediately, without waiting for the next
  * round, so that the whole fleet learns of a crash, a leave or a join within milliseconds.
  */
-import type { Member } from '@ringhold/sdk/membership'
+import type { Member } from '@ringhold/sdk/internal/membership'
 import type { MembershipCore } from './core.ts'
 import { type ExchangeOutcome, type ProbeFailure, probeFailureOf } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'

@@ -1,5 +1,5 @@
 /** The actions that the membership state machine returns to its caller, which must perform them in order. */
-import type { RingholdError } from '@ringhold/sdk/protocol'
+import type { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { PeerMessage, Refusal } from './messages/message.ts'
 import type { DropReason } from './verdict.ts'
 

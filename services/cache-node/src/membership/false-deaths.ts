@@ -6,7 +6,7 @@
  * Each of those nodes therefore keeps the death record for a while, and adds it to every message to the member. The
  * member then reacts as if the record had arrived in time.
  */
-import type { Member } from '@ringhold/sdk/membership'
+import type { Member } from '@ringhold/sdk/internal/membership'
 import type { MemberUpdate } from './messages/message.ts'
 import type { PartitionTracker } from './partition.ts'
 import type { MembershipSettings } from './settings.ts'

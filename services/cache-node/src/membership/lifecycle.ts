@@ -21,8 +21,8 @@
  *   an older founder. The other side lists it as `joining` until it has tested its links and stops sending `founderId`.
  * - A stopped node has lost its name or met the wrong fleet, and handles no more input.
  */
-import { compareMembers, type Member } from '@ringhold/sdk/membership'
-import { assert, isOnRing, type RingholdError } from '@ringhold/sdk/protocol'
+import { compareMembers, type Member } from '@ringhold/sdk/internal/membership'
+import { assert, isOnRing, type RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { MembershipEffect } from './effect.ts'
 import { newFleetId } from './fleet-ids.ts'
 import type { MemberList } from './member-list.ts'

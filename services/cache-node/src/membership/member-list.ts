@@ -5,7 +5,7 @@
  * `compareMembers` decides which of two records wins, so the order of arrival does not matter. At `membersMax` records,
  * the member that died or left earliest is evicted. If all members are live, new names are rejected.
  */
-import { compareMembers, isGone, type Member, type View } from '@ringhold/sdk/membership'
+import { compareMembers, isGone, type Member, type View } from '@ringhold/sdk/internal/membership'
 import { hash32 } from '@ringhold/sdk/ring'
 
 export interface MemberListOptions {

@@ -4,7 +4,7 @@
  *    gossip   own record │ records for this peer │ broadcasts, least sent first │ heartbeats, newest first │
  *    page     own record │ as many records as fit, sorted by name                                          │
  */
-import { isGone, type Member } from '@ringhold/sdk/membership'
+import { isGone, type Member } from '@ringhold/sdk/internal/membership'
 import type { MembershipCore } from './core.ts'
 import {
   type Gossip,

@@ -2,8 +2,8 @@
  * Applies incoming messages: merges member records and heartbeats, queues changes for broadcast, and notifies the
  * failure detector.
  */
-import { isGone, type Member } from '@ringhold/sdk/membership'
-import { isOnRing } from '@ringhold/sdk/protocol'
+import { isGone, type Member } from '@ringhold/sdk/internal/membership'
+import { isOnRing } from '@ringhold/sdk/internal/protocol'
 import type { MembershipCore } from './core.ts'
 import type { Detector } from './detector.ts'
 import { mergeFleetIds } from './fleet-ids.ts'

@@ -9,7 +9,7 @@
  * If a process accepts no connections, a relay adds its rival's seniority to the reply to its next gossip.
  * Version 0.5.0 sends no seniority. Against it, the incarnation and then the instance ID replace rules 2 and 3.
  */
-import { isGone, type Member } from '@ringhold/sdk/membership'
+import { isGone, type Member } from '@ringhold/sdk/internal/membership'
 import type { MembershipCore } from './core.ts'
 import type { ExchangeOutcome } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'

@@ -1,5 +1,5 @@
 /** Handles gossip about this node itself, and refutes the records that call it suspect or dead. */
-import { compareMembers, isGone, type Member } from '@ringhold/sdk/membership'
+import { compareMembers, isGone, type Member } from '@ringhold/sdk/internal/membership'
 import type { MembershipCore } from './core.ts'
 
 export class OwnRecord {

@@ -8,8 +8,8 @@
  * node marked dead, and their heartbeats show how long they have run. A node that has seen less than half of that time
  * was paused. A gap between the machine's clocks does not prove a suspend, because a clock may have been adjusted.
  */
-import { isGone, type Member } from '@ringhold/sdk/membership'
-import { isOnRing } from '@ringhold/sdk/protocol'
+import { isGone, type Member } from '@ringhold/sdk/internal/membership'
+import { isOnRing } from '@ringhold/sdk/internal/protocol'
 import type { MemberList } from './member-list.ts'
 import type { Gossip, Probe, Probed } from './messages/message.ts'
 import type { MembershipSettings } from './settings.ts'

@@ -11,7 +11,7 @@
  * The result is 'suspect', or immediately 'dead' if the member's address refuses connections from both this node and
  * another one.
  */
-import type { Member } from '@ringhold/sdk/membership'
+import type { Member } from '@ringhold/sdk/internal/membership'
 import type { MembershipCore } from './core.ts'
 import { type ExchangeOutcome, type ProbeFailure, probeFailureOf } from './exchanges.ts'
 import { linkFailureOf, padding } from './link-check.ts'

@@ -9,7 +9,7 @@
  *     │ records g…k, requests after d    ──►  │      between pages, so a lost message only costs a retry.
  *     │ ◄────────────────── records e…m       │
  */
-import type { Member } from '@ringhold/sdk/membership'
+import type { Member } from '@ringhold/sdk/internal/membership'
 import type { MembershipCore } from './core.ts'
 import type { ExchangeOutcome } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'

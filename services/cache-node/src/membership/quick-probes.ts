@@ -5,7 +5,7 @@
  * The result changes no status and is not gossiped, so a short pause costs the member neither a new incarnation nor its
  * place on the ring. The failure detector (detector.ts) runs independently.
  */
-import type { Member } from '@ringhold/sdk/membership'
+import type { Member } from '@ringhold/sdk/internal/membership'
 import type { MembershipCore } from './core.ts'
 import { type ExchangeOutcome, probeFailureOf } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'

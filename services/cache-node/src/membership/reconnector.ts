@@ -5,7 +5,7 @@
  *
  * If no seed is in the fleet any more, a restarted node cannot find it, so members that have left are contacted too.
  */
-import { isGone, type Member } from '@ringhold/sdk/membership'
+import { isGone, type Member } from '@ringhold/sdk/internal/membership'
 import type { MembershipCore } from './core.ts'
 import type { MessageBuilder } from './message-builder.ts'
 import type { Seeds } from './seeds.ts'

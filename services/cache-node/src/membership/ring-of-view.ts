@@ -1,6 +1,6 @@
 /** Derives the hash ring from this node's member list, and recomputes it only when a change affects the ring. */
-import type { View } from '@ringhold/sdk/membership'
-import { isOnRing } from '@ringhold/sdk/protocol'
+import type { View } from '@ringhold/sdk/internal/membership'
+import { isOnRing } from '@ringhold/sdk/internal/protocol'
 import { Ring, type RingInput } from '@ringhold/sdk/ring'
 import { tokensOf } from '../replication/ring-tokens.ts'
 

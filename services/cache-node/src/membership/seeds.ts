@@ -10,7 +10,7 @@
  *
  * A restarted seed cannot know that its fleet exists, so the others retry their seeds often after a member has gone.
  */
-import type { Member } from '@ringhold/sdk/membership'
+import type { Member } from '@ringhold/sdk/internal/membership'
 import type { MembershipCore } from './core.ts'
 import type { Refusal } from './messages/message.ts'
 import { shuffle } from './peer-order.ts'

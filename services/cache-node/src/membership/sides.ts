@@ -9,8 +9,8 @@
  * The verdict thus travels with the first records from the other side, and the merging member lists cannot change it.
  * Peers up to version 0.6.0 describe no side, so their side is estimated from the members that were lost together.
  */
-import { isGone, type Member } from '@ringhold/sdk/membership'
-import { isOnRing } from '@ringhold/sdk/protocol'
+import { isGone, type Member } from '@ringhold/sdk/internal/membership'
+import { isOnRing } from '@ringhold/sdk/internal/protocol'
 import type { MembershipCore } from './core.ts'
 import type { Gossip, Probe, Probed, Side } from './messages/message.ts'
 import { healingWindowMs } from './partition.ts'

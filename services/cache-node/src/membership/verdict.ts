@@ -50,7 +50,7 @@
  * A peer's figures may be wrong or out of date, so the assertions concern only this node's own facts. A broken one is
  * reported but not thrown, because an exception could leave the node fenced (refusing all commands, see fence.ts).
  */
-import { violated } from '@ringhold/sdk/protocol'
+import { violated } from '@ringhold/sdk/internal/protocol'
 import type { Side } from './messages/message.ts'
 
 /** Why a node drops its entries. 'off-ring' is decided in lifecycle.ts, when a broken link has lasted for `limitMs`. */

@@ -16,7 +16,7 @@
  * Every balance has one owner, its holder. When the holder closes, its bytes, its overdraft and its place in the queue
  * return to the account, so returning them earlier is only an optimization.
  */
-import { violated } from '@ringhold/sdk/protocol'
+import { violated } from '@ringhold/sdk/internal/protocol'
 
 export const allowanceBytes = 16_384
 /** How many connections may exceed the shared memory at the same time. */

@@ -2,7 +2,7 @@
  * The accounts for which clients can wait, and the buffers that connections borrow against them. Input and output are
  * separate, so that a client that does not read cannot stop the writes of others.
  */
-import { type FrameRoom, type FrameWriter, violated, type WriterMemory } from '@ringhold/sdk/protocol'
+import { type FrameRoom, type FrameWriter, violated, type WriterMemory } from '@ringhold/sdk/internal/protocol'
 import { Account, Balance, type Holder } from './account.ts'
 import { BufferPool, stepped } from './buffer-pool.ts'
 import { ReplicationAccount } from './replication-account.ts'

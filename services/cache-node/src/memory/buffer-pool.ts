@@ -9,7 +9,7 @@
  * Every borrowed buffer must be returned, even when a connection breaks. Clients borrow through `Buffers`
  * (accounts.ts), which ensures that.
  */
-import { type FrameRoom, selfChecks, violated, type WriterMemory } from '@ringhold/sdk/protocol'
+import { type FrameRoom, selfChecks, violated, type WriterMemory } from '@ringhold/sdk/internal/protocol'
 import { allocateManual, free } from '../runtime/tuning/free.ts'
 
 /** Buffers are aligned to this many bytes. */

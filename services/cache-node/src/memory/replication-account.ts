@@ -6,7 +6,7 @@
  * writes from other nodes and from Redis clients could then keep it closed.
  */
 
-import { violated } from '@ringhold/sdk/protocol'
+import { violated } from '@ringhold/sdk/internal/protocol'
 import { type AccountUsage, type Holder, tickWaits } from './account.ts'
 import { stalledExtraBytes } from './sizes.ts'
 

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer'
-import type { FrameWriter } from '@ringhold/sdk/protocol'
+import type { FrameWriter } from '@ringhold/sdk/internal/protocol'
 
 /** A view of a larger buffer is not kept, because the writer may discard that buffer. */
 const keptBytes = 16_384

@@ -12,7 +12,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { violated } from '@ringhold/sdk/protocol'
+import { violated } from '@ringhold/sdk/internal/protocol'
 import { queuedBytesMax } from '../memory/sizes.ts'
 import { sliceMs } from './time-slice.ts'
 

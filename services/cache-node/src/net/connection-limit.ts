@@ -8,7 +8,7 @@
  * request has not arrived gets no reply, because an EventSource gives up after an error status but not after a close.
  */
 import type { Server, Socket } from 'node:net'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import type { OpenFiles } from './open-files.ts'
 

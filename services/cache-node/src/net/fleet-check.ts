@@ -3,7 +3,7 @@
  * taken over the address of one of its own nodes.
  */
 import type { IncomingMessage } from 'node:http'
-import { headerNames, RingholdError } from '@ringhold/sdk/protocol'
+import { headerNames, RingholdError } from '@ringhold/sdk/internal/protocol'
 
 /** What a node knows about the identity of its fleet. */
 export interface FleetIdentity {

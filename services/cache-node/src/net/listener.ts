@@ -5,7 +5,7 @@
 
 import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from 'node:http'
 import type { Socket, Server as TcpServer } from 'node:net'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import Fastify, { type FastifyBaseLogger, type FastifyInstance, LogController } from 'fastify'
 import { acceptBurst } from './accept-burst.ts'
 import type { Admission, RequestHandler } from './admission.ts'

@@ -7,7 +7,7 @@
  */
 import { createServer, type IncomingMessage, type RequestListener, type Server } from 'node:http'
 import type { Socket } from 'node:net'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { rawProblem } from './problems.ts'
 
 /** The possible beginnings of a health probe's request line, such as `GET /livez ` and `HEAD /readyz?`. */

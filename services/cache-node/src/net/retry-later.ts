@@ -3,7 +3,7 @@
  * temporary error, it therefore gets a stream that ends at once.
  */
 import type { IncomingMessage } from 'node:http'
-import type { RingholdError } from '@ringhold/sdk/protocol'
+import type { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { ProblemReply } from './problems.ts'
 
 export const streamHeaders = {

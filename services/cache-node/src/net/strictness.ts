@@ -1,6 +1,6 @@
 /** Rejects requests that HTTP forbids but that Node's parser accepts. */
 import type { IncomingMessage } from 'node:http'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { quoted } from './validation-errors.ts'
 
 /** Throws RINGHOLD_BAD_REQUEST for ambiguous headers that a proxy could interpret differently (request smuggling). */

@@ -3,7 +3,7 @@
  * level `debug`, every traced request and command is logged.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { parseTraceparent } from '@ringhold/sdk/protocol'
+import { parseTraceparent } from '@ringhold/sdk/internal/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import type { SessionHandler } from '../session/handler.ts'
 

@@ -3,7 +3,7 @@
  * has anyway extends this class, and the time comes from the replication engine, so timing costs no object and no clock
  * read.
  */
-import type { Outcome } from '@ringhold/sdk/protocol'
+import type { Outcome } from '@ringhold/sdk/internal/protocol'
 import type { ByteRange } from '@ringhold/sdk/ring'
 import type { NodeCommand } from '../replication/node-command.ts'
 import type { Sender, SlowLog, WaitCause } from './slow-log.ts'

@@ -8,7 +8,7 @@
  * The limit is per type, so a burst of one type never pushes out events of another. An event ID is a random prefix,
  * chosen at start-up, followed by a sequence number, so subscribers can detect both gaps and restarts.
  */
-import type { Status } from '@ringhold/sdk/membership'
+import type { Status } from '@ringhold/sdk/internal/membership'
 
 /** The maximum number of retained events of each type. */
 export const retainedMax = 128

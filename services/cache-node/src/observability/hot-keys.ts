@@ -11,7 +11,7 @@
  * and decoded only when it is hot.
  */
 
-import type { CommandView } from '@ringhold/sdk/protocol'
+import type { CommandView } from '@ringhold/sdk/internal/protocol'
 import { type ByteRange, hash32, hash32Range } from '@ringhold/sdk/ring'
 import { keyTextOf } from './command-timer.ts'
 import { Histogram } from './histogram.ts'

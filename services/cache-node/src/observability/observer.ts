@@ -1,5 +1,5 @@
 /** Produces events for the event log from membership changes, invalidations and periodically polled counters. */
-import type { View } from '@ringhold/sdk/membership'
+import type { View } from '@ringhold/sdk/internal/membership'
 import type { BurstState, NodeEvent } from './event-log.ts'
 
 /** The monotonic counters that the observer polls, and whether the node is still fetching entries from peers. */

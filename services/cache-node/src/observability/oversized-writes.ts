@@ -2,7 +2,7 @@
  * Counts the writes that a node refuses as too large, on all interfaces. Cache libraries tend to swallow the error, and
  * then load the largest values from their source on every request.
  */
-import { checkCacheName, defaultLimits, RingholdError } from '@ringhold/sdk/protocol'
+import { checkCacheName, defaultLimits, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { ClientInterface } from './client-list.ts'
 import { keyTextOf, type StableKey } from './command-timer.ts'
 

@@ -1,5 +1,5 @@
 /** The definition of a command on data, which is the same for every port. */
-import type { ByteCommand } from '@ringhold/sdk/protocol'
+import type { ByteCommand } from '@ringhold/sdk/internal/protocol'
 import type { KeyState } from './key-state.ts'
 import type { SizeLimit } from './types/values.ts'
 import type { Reply } from './wire/reply.ts'

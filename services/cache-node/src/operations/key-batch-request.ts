@@ -8,7 +8,7 @@ import {
   keyBatchCommandsMax,
   keyBatchHeadBytes,
   RingholdError,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { Caches } from '../config/caches.ts'
 import type { NodeCommand } from '../replication/node-command.ts'
 import { u16At } from '../replication/wire/program-head.ts'

@@ -22,7 +22,7 @@ import {
   writeError,
   writeHitHead,
   writeOutcome,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import { applyCacheSettings, type Caches } from '../config/caches.ts'
 import { derive, tooLarge, type WriteEffect } from '../replication/commands/derive.ts'
 import { failedCondition } from '../replication/commands/in-flight-write.ts'

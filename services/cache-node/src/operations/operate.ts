@@ -3,7 +3,7 @@
  * commands see the same time, so a key cannot expire between two of them.
  */
 
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Publication } from '../pubsub/message.ts'
 import type {
   KeyBatchContext,

@@ -13,7 +13,7 @@
  */
 import { performance } from 'node:perf_hooks'
 import type { Duplex } from 'node:stream'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { BufferPool } from '../memory/buffer-pool.ts'
 import { WriteView } from '../memory/write-view.ts'
 import { acceptBurst } from '../net/accept-burst.ts'

@@ -5,7 +5,7 @@
  *       Upgrade: ringhold-gossip/1                ◄─ message
  *                                                 ◄─ error      the request is rejected, and the connection closes
  */
-import type { Member } from '@ringhold/sdk/membership'
+import type { Member } from '@ringhold/sdk/internal/membership'
 import {
   type ErrorCode,
   FrameReader,
@@ -14,7 +14,7 @@ import {
   type RingholdError,
   readAnswer,
   writeError,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import { messageBytesMax, type PeerMessage, parsePeerMessage } from '../membership/membership.ts'
 import type { MessageReader, MessageWriter, PeerProtocol } from './protocol.ts'
 

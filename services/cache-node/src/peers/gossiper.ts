@@ -7,7 +7,7 @@
  *                        └────────────┘── view, woke, drop-entries, … ──► the node          │
  *                              ▲────────────────────────────────────────────────────────────┘
  */
-import type { RingholdError } from '@ringhold/sdk/protocol'
+import type { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import type { ExchangeResult, MembershipEffect } from '../membership/effect.ts'
 import type { Membership, PeerMessage } from '../membership/membership.ts'

@@ -13,7 +13,7 @@
  * fails verification. No data is processed before its MAC is verified. The data is not encrypted.
  */
 import { createCipheriv, hash, type KeyObject } from 'node:crypto'
-import { type ErrorCode, RingholdError } from '@ringhold/sdk/protocol'
+import { type ErrorCode, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { free } from '../runtime/tuning/free.ts'
 
 /**

@@ -8,8 +8,8 @@
  * it could not send. If the peer has not received that message, it reports a gap to its subscribers. A node that has
  * subscribers also sends heartbeats, so that it notices a peer that crashed with messages in its queue.
  */
-import { isGone, type Member, type View } from '@ringhold/sdk/membership'
-import { RingholdError, selfChecks } from '@ringhold/sdk/protocol'
+import { isGone, type Member, type View } from '@ringhold/sdk/internal/membership'
+import { RingholdError, selfChecks } from '@ringhold/sdk/internal/protocol'
 import { hash32 } from '@ringhold/sdk/ring'
 import { messageQueueBytesMax } from '../memory/sizes.ts'
 import {

@@ -2,7 +2,7 @@
  * The types that the broker shares with the client interfaces. Channel names, patterns and payloads are binary strings,
  * with one Latin-1 character per byte. They are immutable, so all queues and subscribers can share them.
  */
-import { channelBytesMax, messageBytesMax, RingholdError } from '@ringhold/sdk/protocol'
+import { channelBytesMax, messageBytesMax, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Grants } from './grants.ts'
 
 /** The kinds of subscription. Redis' shard channels are a namespace of their own, which no pattern matches. */

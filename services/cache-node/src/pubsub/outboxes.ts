@@ -6,7 +6,7 @@
  */
 
 import type { Writable } from 'node:stream'
-import { violated } from '@ringhold/sdk/protocol'
+import { violated } from '@ringhold/sdk/internal/protocol'
 import { type Account, Balance } from '../memory/account.ts'
 import { countCopiedBytes } from '../runtime/tuning/buffer-garbage.ts'
 import type { Message } from './message.ts'

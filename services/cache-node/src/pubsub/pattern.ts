@@ -1,5 +1,5 @@
 /** A subscription's pattern. It rules most channels out by its literal parts, before it runs the glob. */
-import { channelBytesMax } from '@ringhold/sdk/protocol'
+import { channelBytesMax } from '@ringhold/sdk/internal/protocol'
 import { Glob } from '../scans/glob.ts'
 import { covers, type Grants } from './grants.ts'
 import { interestSlotOf } from './interest.ts'

@@ -18,7 +18,7 @@ import {
   type RingholdError,
   readAnswer,
   writeError,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import { subscriptionBytesMax } from '../memory/sizes.ts'
 import type { MessageReader, MessageWriter, PeerProtocol } from '../peers/protocol.ts'
 import { type ExchangeReply, type ExchangeRequest, type Item, isQuery, type Progress } from './exchange.ts'

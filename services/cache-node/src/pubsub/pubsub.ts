@@ -1,6 +1,6 @@
 /** The I/O layer of publish and subscribe. It connects the broker to the other nodes, and owns the subscribers' outboxes. */
 import { randomInt } from 'node:crypto'
-import { isGone, type Member, type View } from '@ringhold/sdk/membership'
+import { isGone, type Member, type View } from '@ringhold/sdk/internal/membership'
 import type { FastifyBaseLogger } from 'fastify'
 import type { Accounts } from '../memory/accounts.ts'
 import type { Keyring } from '../peers/keyring.ts'

@@ -20,7 +20,7 @@
  *
  * Time is counted in ticks, so that a pause of this process does not make its peers look silent.
  */
-import { violated } from '@ringhold/sdk/protocol'
+import { violated } from '@ringhold/sdk/internal/protocol'
 import { backlogBytesMax } from '../memory/sizes.ts'
 import { defaultReplicationSettings } from '../replication/settings.ts'
 import {

@@ -6,7 +6,7 @@
  * access token may receive its channel.
  */
 
-import { RingholdError, violated } from '@ringhold/sdk/protocol'
+import { RingholdError, violated } from '@ringhold/sdk/internal/protocol'
 import { subscriptionBytesMax, subscriptionReserveBytes } from '../memory/sizes.ts'
 import { anyCovers, type Grants, unrestrictedGrants } from './grants.ts'
 import { interestSlotOf } from './interest.ts'

@@ -18,7 +18,7 @@
  * The ceiling limits the token's version floor (store/version-floors.ts), so the store holds that number. It resets the
  * number when it drops the token.
  */
-import type { Version } from '@ringhold/sdk/protocol'
+import type { Version } from '@ringhold/sdk/internal/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
 import type { KeyFilter, VersionFloors } from '../store/version-floors.ts'
 import type { ReplicationContext } from './context.ts'

@@ -3,8 +3,8 @@
  * view. The components do no I/O. They read the current time from `now`, and append their output to `effects`.
  */
 
-import type { View } from '@ringhold/sdk/membership'
-import type { Version } from '@ringhold/sdk/protocol'
+import type { View } from '@ringhold/sdk/internal/membership'
+import type { Version } from '@ringhold/sdk/internal/protocol'
 import { Ring, tokenCount } from '@ringhold/sdk/ring'
 import { SlowLog } from '../observability/slow-log.ts'
 import type { ByteStore } from '../store/byte-store.ts'

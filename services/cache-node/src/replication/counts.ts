@@ -1,4 +1,4 @@
-import { violated } from '@ringhold/sdk/protocol'
+import { violated } from '@ringhold/sdk/internal/protocol'
 
 /**
  * Subtracts from a count of things in use, or adds if `by` is negative. Returning more than was taken is a bug, which is

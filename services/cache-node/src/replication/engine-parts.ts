@@ -1,5 +1,5 @@
 /** Creates and connects the parts of the replication engine. */
-import type { Limits } from '@ringhold/sdk/protocol'
+import type { Limits } from '@ringhold/sdk/internal/protocol'
 import type { LargeCollections } from '../observability/large-collections.ts'
 import type { SlowLog } from '../observability/slow-log.ts'
 import { Scan } from '../scans/scan.ts'

@@ -16,7 +16,7 @@
  * the I/O layer to perform.
  */
 
-import { type ByteCommand, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import { type ByteCommand, RingholdError, type Version } from '@ringhold/sdk/internal/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
 import type { SlowLog } from '../observability/slow-log.ts'
 import type { LocalScanRequest, ScanPage, ScanRequest } from '../scans/scan.ts'

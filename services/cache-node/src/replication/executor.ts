@@ -6,7 +6,7 @@
  * DeferredResult or a promise.
  */
 
-import { type ByteCommand, KeysAhead, type Version } from '@ringhold/sdk/protocol'
+import { type ByteCommand, KeysAhead, type Version } from '@ringhold/sdk/internal/protocol'
 import { applyCacheSettings, type Caches } from '../config/caches.ts'
 import { keyTextOf, returnedBytesOf, sentBytesOf } from '../observability/command-timer.ts'
 import type { CommandSamples } from '../observability/hot-keys.ts'

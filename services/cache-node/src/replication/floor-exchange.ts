@@ -12,7 +12,7 @@
  * A node adopts a peer's floor only when it has every entry that the peer has: after a pull, or when their digests
  * match.
  */
-import type { Version } from '@ringhold/sdk/protocol'
+import type { Version } from '@ringhold/sdk/internal/protocol'
 import type { Digest, KeyLocation } from '../store/store.ts'
 import type { Completeness } from './completeness.ts'
 import type { ReplicationContext } from './context.ts'

@@ -1,4 +1,4 @@
-import { type ByteCommand, CommandView, type Names, type Version } from '@ringhold/sdk/protocol'
+import { type ByteCommand, CommandView, type Names, type Version } from '@ringhold/sdk/internal/protocol'
 
 /** The node that has received a write without replying, and how often it has been checked for a crash since. */
 export interface SilentReceiver {

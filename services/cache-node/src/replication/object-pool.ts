@@ -2,7 +2,7 @@
  * Keeps objects for reuse, so that a write whose replicas answer in time allocates none. Giving an object back is
  * optional: an object to which other code may still refer is simply left to the garbage collector.
  */
-import { selfChecks, violated } from '@ringhold/sdk/protocol'
+import { selfChecks, violated } from '@ringhold/sdk/internal/protocol'
 
 /** How many unused objects a pool keeps by default. It is the number of writes in one full request to a replica. */
 export const pooledObjects = 1_024

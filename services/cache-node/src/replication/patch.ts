@@ -4,7 +4,7 @@
  *
  *      step      kept from u32 · kept bytes u32 · inserted bytes u32 · inserted
  */
-import { assert, FrameWriter } from '@ringhold/sdk/protocol'
+import { assert, FrameWriter } from '@ringhold/sdk/internal/protocol'
 import { hash32Range } from '@ringhold/sdk/ring'
 import { copyBytes } from '../store/memory/copy-bytes.ts'
 import type { ValueIndex } from '../store/value-notes.ts'

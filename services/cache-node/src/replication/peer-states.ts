@@ -15,7 +15,7 @@
  * also changes when a process refutes a suspicion. Such a process may have dropped its entries, so `hasRestarted` and
  * `RestartWatcher` treat every new incarnation as a restart.
  */
-import { isGone, type View } from '@ringhold/sdk/membership'
+import { isGone, type View } from '@ringhold/sdk/internal/membership'
 import type { ReplicationContext } from './context.ts'
 
 export type PeerState = 'responding' | 'silent' | 'unresponsive'

@@ -1,5 +1,5 @@
 /** Passes each request of a peer to the component that serves it, and sends the reply. */
-import { RingholdError, type Version } from '@ringhold/sdk/protocol'
+import { RingholdError, type Version } from '@ringhold/sdk/internal/protocol'
 import { forwardedBy, logIfExecutedLong } from '../observability/command-timer.ts'
 import type { Sender } from '../observability/slow-log.ts'
 import type { Scan } from '../scans/scan.ts'

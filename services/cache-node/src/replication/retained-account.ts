@@ -6,7 +6,7 @@
  * space for a reply of the largest size.
  */
 
-import { highestLimits } from '@ringhold/sdk/protocol'
+import { highestLimits } from '@ringhold/sdk/internal/protocol'
 import { reduced } from './counts.ts'
 
 /** The space that saved replies always have: a taken value of the largest size, and some short replies after it. */

@@ -2,7 +2,7 @@
  * Applies the events that change which node coordinates a ring token, such as a new view or the end of a pause, to the
  * parts of the engine in the right order. It then resumes the commands that waited for the change.
  */
-import type { View } from '@ringhold/sdk/membership'
+import type { View } from '@ringhold/sdk/internal/membership'
 import type { Ring } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from './context.ts'
 import type { EngineParts } from './engine-parts.ts'

@@ -1,7 +1,7 @@
 /** A connection's access token and permissions. It uses the same authorizer as HTTP, with the password as the token. */
 
 import type { Socket } from 'node:net'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Authorizer } from '../auth/authorizer.ts'
 import { mayUseChannel, subscribeGrantsOf } from '../auth/channels.ts'
 import { type AccessRequest, allowed, type Principal, unrestricted } from '../auth/principal.ts'

@@ -2,7 +2,7 @@
  * The state of one Redis client. It checks each request, and then prepares it for execution or, inside `MULTI`, queues
  * it.
  */
-import { longKeyBytesMax } from '@ringhold/sdk/protocol'
+import { longKeyBytesMax } from '@ringhold/sdk/internal/protocol'
 import { checkArity } from '../operations/table.ts'
 import { CommandError, oversizedMessage } from '../operations/wire/errors.ts'
 import type { Protocol } from '../operations/wire/reply.ts'

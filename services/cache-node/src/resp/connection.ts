@@ -11,7 +11,7 @@
  */
 
 import type { Socket } from 'node:net'
-import { violated } from '@ringhold/sdk/protocol'
+import { violated } from '@ringhold/sdk/internal/protocol'
 import type { Authorizer } from '../auth/authorizer.ts'
 import { type Accounts, OutputBuffers } from '../memory/accounts.ts'
 import { outputBytesMax } from '../memory/sizes.ts'

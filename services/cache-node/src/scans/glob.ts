@@ -2,7 +2,7 @@
  * Redis' glob patterns, which match bytes: `*`, `?`, `[abc]`, `[^a-c]` and `\` to escape. Matching takes at most the
  * square of the key's length, whatever the pattern.
  */
-import { defaultLimits, digestChars } from '@ringhold/sdk/protocol'
+import { defaultLimits, digestChars } from '@ringhold/sdk/internal/protocol'
 
 const [star, question, open, close, backslash, caret, dash] = [...'*?[]\\^-'].map((sign) => sign.charCodeAt(0))
 

@@ -11,7 +11,7 @@
  * A key that exists throughout the scan is returned exactly once, even across joins and crashes, because positions do
  * not depend on token ownership. Keys written or deleted during the scan may or may not be returned.
  */
-import type { RingholdError } from '@ringhold/sdk/protocol'
+import type { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Leases } from '../leases/leases.ts'
 import type { ReplicationContext } from '../replication/context.ts'

@@ -8,7 +8,13 @@
  */
 
 import { setImmediate as nextIteration } from 'node:timers/promises'
-import { type ByteCommand, checkCacheName, defaultLimits, encodeTag, RingholdError } from '@ringhold/sdk/protocol'
+import {
+  type ByteCommand,
+  checkCacheName,
+  defaultLimits,
+  encodeTag,
+  RingholdError,
+} from '@ringhold/sdk/internal/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { Moment, ReplicationEngine } from '../replication/engine.ts'
 import type { InvalidationRequest } from '../replication/invalidation/invalidations.ts'

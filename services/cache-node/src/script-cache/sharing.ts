@@ -7,8 +7,8 @@
  *
  * A fleet without scripts opens no connections for this.
  */
-import type { View } from '@ringhold/sdk/membership'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import type { View } from '@ringhold/sdk/internal/membership'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import type { BufferPool } from '../memory/buffer-pool.ts'
 import type { Script } from '../operations/lua/script.ts'

@@ -1,5 +1,5 @@
 /** Encodes the frames that a node sends on a pub/sub connection, as the binary strings that an outbox takes. */
-import { channelFrameTypes, contentTypeNumber, FrameWriter, namedContentType } from '@ringhold/sdk/protocol'
+import { channelFrameTypes, contentTypeNumber, FrameWriter, namedContentType } from '@ringhold/sdk/internal/protocol'
 import type { MessageFormat } from '../pubsub/outboxes.ts'
 
 const { fromCharCode } = String

@@ -18,7 +18,7 @@ import {
   writeError,
   writeRing,
   writeSignal,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { Authorizer } from '../auth/authorizer.ts'
 import { subscribeGrantsOf } from '../auth/channels.ts'
 import type { Principal } from '../auth/principal.ts'

@@ -12,7 +12,7 @@ import {
   framesContentType,
   headerNames,
   RingholdError,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { FastifyPluginCallback } from 'fastify'
 import * as Type from 'typebox'
 import { outputBytes } from '../memory/accounts.ts'

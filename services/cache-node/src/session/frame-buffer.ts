@@ -3,7 +3,7 @@
  * chunk, whose memory the caller will reuse, is parsed in place, and only a remainder that cannot be processed yet is
  * copied.
  */
-import type { FrameReader } from '@ringhold/sdk/protocol'
+import type { FrameReader } from '@ringhold/sdk/internal/protocol'
 import { freeRead } from '../runtime/tuning/free.ts'
 
 const nothing = new Uint8Array(0)

@@ -1,4 +1,4 @@
-import type { ByteCommand, Limits } from '@ringhold/sdk/protocol'
+import type { ByteCommand, Limits } from '@ringhold/sdk/internal/protocol'
 import type { Caches } from '../config/caches.ts'
 import type { Accounts } from '../memory/accounts.ts'
 import type { ClientRecord, ClientSocket } from '../observability/client-list.ts'

@@ -1,5 +1,11 @@
 /** Writes cache hits from the store directly into a session's output, with one copy of the value and no garbage. */
-import { type FrameWriter, frameFlags, frameOverheadBytesMax, writeError, writeHitHead } from '@ringhold/sdk/protocol'
+import {
+  type FrameWriter,
+  frameFlags,
+  frameOverheadBytesMax,
+  writeError,
+  writeHitHead,
+} from '@ringhold/sdk/internal/protocol'
 import { allowanceBytes } from '../memory/account.ts'
 import { tooLarge } from '../replication/commands/derive.ts'
 import { HitSink, ttlMsLeft } from '../replication/hit-sink.ts'

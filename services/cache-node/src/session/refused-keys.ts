@@ -8,7 +8,7 @@
  * A refused write blocks reads and writes, and a refused read blocks only writes. Lease requests are not ordered. A
  * forwarded command blocks its key in the same way when it fails later, even if its outcome is unknown.
  */
-import { type CommandView, RingholdError } from '@ringhold/sdk/protocol'
+import { type CommandView, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { hash32Range } from '@ringhold/sdk/ring'
 
 /** Keys are hashed into this many buckets to bound memory. A refused command blocks all keys of its bucket. */

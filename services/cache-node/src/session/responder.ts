@@ -26,7 +26,7 @@ import {
   RingholdError,
   writeError,
   writeOutcome,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { ClientRecord } from '../observability/client-list.ts'
 import type { StableKey } from '../observability/command-timer.ts'
 import { isOversizedWrite, targetOf } from '../observability/oversized-writes.ts'

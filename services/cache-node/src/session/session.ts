@@ -28,7 +28,7 @@ import {
   writeHello,
   writeRing,
   writeSignal,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import { InputBuffers, OutputBuffers, outputBytes, scarceOutputBytes } from '../memory/accounts.ts'
 import { ClientReader, type ClientReaderOptions } from '../net/client-reader.ts'
 import type { ClientRecord } from '../observability/client-list.ts'

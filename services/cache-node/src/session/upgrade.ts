@@ -11,7 +11,7 @@
  */
 import { createServer, type IncomingMessage, type Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { allCapabilities, channelProtocol, RingholdError, upgradeProtocol } from '@ringhold/sdk/protocol'
+import { allCapabilities, channelProtocol, RingholdError, upgradeProtocol } from '@ringhold/sdk/internal/protocol'
 import type { FastifyPluginCallback } from 'fastify'
 import * as Type from 'typebox'
 import { repliesSent } from '../net/connection-end.ts'

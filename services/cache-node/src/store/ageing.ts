@@ -1,5 +1,5 @@
 /** Ages a store's entries for the testing kit. The clock itself cannot skip, because timeouts and gossip share it. */
-import { lockType } from '@ringhold/sdk/protocol'
+import { lockType } from '@ringhold/sdk/internal/protocol'
 import type { StoreEngine } from './engine.ts'
 import { tableCount } from './hash-index.ts'
 

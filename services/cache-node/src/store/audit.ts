@@ -4,7 +4,7 @@
  *
  * This file compares the structures with each other. A structure with private state checks that in its own `audit`.
  */
-import { assert, isAssertionFailure } from '@ringhold/sdk/protocol'
+import { assert, isAssertionFailure } from '@ringhold/sdk/internal/protocol'
 import { Digests } from './digests.ts'
 import type { StoreEngine } from './engine.ts'
 import type { EntryTable } from './entry-table.ts'

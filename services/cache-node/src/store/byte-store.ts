@@ -10,7 +10,7 @@
  * All long-running work is incremental: index tables grow one at a time, compaction keeps pace with writes, and expiry
  * proceeds one second at a time. A value is copied once on the way in and once on the way out.
  */
-import { type MissReason, selfChecks, type Version } from '@ringhold/sdk/protocol'
+import { type MissReason, selfChecks, type Version } from '@ringhold/sdk/internal/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { ageEntries } from './ageing.ts'
 import { audit, isAuditDue } from './audit.ts'

@@ -1,5 +1,5 @@
 /** Assigns a 16-bit id to every non-empty cache, and keeps the cache's counters and invalidation versions. */
-import { cachesMax, type Version } from '@ringhold/sdk/protocol'
+import { cachesMax, type Version } from '@ringhold/sdk/internal/protocol'
 import { cacheChecksumOf } from './digests.ts'
 
 /** The version that stands for "never invalidated". It is lower than every real version. */

@@ -4,7 +4,7 @@
  *
  * This file also encodes the tags that precede a value, and interprets the content types that mark stale values.
  */
-import { missingType, staleMsOf, unmarkedType } from '@ringhold/sdk/protocol'
+import { missingType, staleMsOf, unmarkedType } from '@ringhold/sdk/internal/protocol'
 import type { Entry } from './store.ts'
 
 const knownMax = 1_024

@@ -10,7 +10,7 @@
  *
  * A generation has 8 bits. Before it could wrap around to match old entries, those entries are freed synchronously.
  */
-import { assert, violated } from '@ringhold/sdk/protocol'
+import { assert, violated } from '@ringhold/sdk/internal/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { type HashIndex, tableCount, tokenOfTag, tokensPerTable } from './hash-index.ts'
 import type { EntryFields } from './memory/entry.ts'

@@ -3,7 +3,7 @@
  * that all of them need: finding a live entry, and removing an entry while recording why.
  */
 
-import { missingType, type Version } from '@ringhold/sdk/protocol'
+import { missingType, type Version } from '@ringhold/sdk/internal/protocol'
 import type { CacheState } from './cache-names.ts'
 import { ContentTypes, freshOf, inlineType, marked, tagged, tagsHeadBytes } from './content-types.ts'
 import { digestChecksumOf, EntryTable, type EntryTableOptions } from './entry-table.ts'

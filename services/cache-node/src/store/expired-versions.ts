@@ -6,7 +6,7 @@
  * full, its oldest record is displaced. A callback then lets the store raise the ring token's version floor, a single
  * version below which keys that the store does not hold count as deleted.
  */
-import type { Version } from '@ringhold/sdk/protocol'
+import type { Version } from '@ringhold/sdk/internal/protocol'
 
 const ways = 8
 const bytesPerWay = 22

@@ -17,7 +17,7 @@
  * land in one table, but the keyed hash still spreads them evenly there. All keys of a token can be found by scanning
  * one table.
  */
-import { assert } from '@ringhold/sdk/protocol'
+import { assert } from '@ringhold/sdk/internal/protocol'
 import { type ByteRange, tokenCount } from '@ringhold/sdk/ring'
 import { IndexPages } from './memory/index-pages.ts'
 import type { Segments } from './memory/segments.ts'

@@ -13,7 +13,7 @@
  *
  * Source: Kulkarni, Demirbas, Madappa, Avva and Leone, "Logical Physical Clocks" (2014).
  */
-import type { Version } from '@ringhold/sdk/protocol'
+import type { Version } from '@ringhold/sdk/internal/protocol'
 
 /** The epoch of versions, 2020-01-01T00:00:00Z, as a Unix time in milliseconds. */
 export const versionEpochMs = 1_577_836_800_000

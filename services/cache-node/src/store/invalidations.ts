@@ -8,7 +8,7 @@
  * full (see version-floors.ts). If invalidations arrive faster than the background sweep runs, each new invalidation
  * sweeps part of the index synchronously, so none is ever refused.
  */
-import { assert, type Version } from '@ringhold/sdk/protocol'
+import { assert, type Version } from '@ringhold/sdk/internal/protocol'
 import { type CacheState, neverInvalidated } from './cache-names.ts'
 import type { EntryTable } from './entry-table.ts'
 import { tableCount } from './hash-index.ts'

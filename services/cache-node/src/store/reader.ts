@@ -1,5 +1,5 @@
 /** Reader looks up entries and copies them out. Entries can move, so callers never keep a view of the store's memory. */
-import { assert, type MissReason, type Version } from '@ringhold/sdk/protocol'
+import { assert, type MissReason, type Version } from '@ringhold/sdk/internal/protocol'
 import { absenceOf, freshOf, inlineType } from './content-types.ts'
 import type { StoreEngine } from './engine.ts'
 import type { ExpiredVersions } from './expired-versions.ts'

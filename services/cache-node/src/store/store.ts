@@ -10,7 +10,7 @@
  * deciding and writing within one event-loop iteration. The store is only told which ring tokens its node coordinates,
  * because the coordinator decides what to evict.
  */
-import { type MissReason, type ValueRange, type Version, valueIn } from '@ringhold/sdk/protocol'
+import { type MissReason, type ValueRange, type Version, valueIn } from '@ringhold/sdk/internal/protocol'
 import type { ByteRange } from '@ringhold/sdk/ring'
 
 /** Identifies an entry by its ring token, cache and key. */

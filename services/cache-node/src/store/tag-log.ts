@@ -5,7 +5,7 @@
  *
  * A tag has one current record. Invalidating the tag again appends a new record and leaves the old one as a gap.
  */
-import { tagHashSeed, tagsIn, type Version, violated } from '@ringhold/sdk/protocol'
+import { tagHashSeed, tagsIn, type Version, violated } from '@ringhold/sdk/internal/protocol'
 import { hash32Bytes } from '@ringhold/sdk/ring'
 
 /** The bytes that one tag invalidation takes in the log, including its part of the log's index. */

@@ -2,7 +2,7 @@
  * Notes hold what the node has computed from a large value, so that a small command need not pass over all of it again.
  * The store forgets a note as soon as the value changes or leaves. Notes never leave the node.
  */
-import type { Version } from '@ringhold/sdk/protocol'
+import type { Version } from '@ringhold/sdk/internal/protocol'
 
 /** Smaller values get no note, because a pass over them takes only microseconds. */
 export const notedBytesMin = 16_384

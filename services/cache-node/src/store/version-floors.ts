@@ -14,7 +14,7 @@
  *
  * Floors end when the last dropped record would have expired.
  */
-import type { Version } from '@ringhold/sdk/protocol'
+import type { Version } from '@ringhold/sdk/internal/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { KeyLocation } from './store.ts'
 import { tagRecordBytes } from './tag-log.ts'

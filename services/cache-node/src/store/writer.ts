@@ -4,7 +4,7 @@
  *       check the size ─► same size as the old entry: overwrite in place
  *             └──► free memory (dead entries first, then eviction) ─► free a segment (compaction) ─► append
  */
-import { lockType, type Version } from '@ringhold/sdk/protocol'
+import { lockType, type Version } from '@ringhold/sdk/internal/protocol'
 import type { CacheState } from './cache-names.ts'
 import { inlineType, inlineTypeCharsMax, tagged, withInlineType, withTags } from './content-types.ts'
 import type { StoreEngine } from './engine.ts'

@@ -12,7 +12,7 @@ import { channel } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { MessageChannel, Worker } from 'node:worker_threads'
-import { RingholdError, type TimeAdvance, timeAdvanceChannel } from '@ringhold/sdk/protocol'
+import { RingholdError, type TimeAdvance, timeAdvanceChannel } from '@ringhold/sdk/internal/protocol'
 import type { ThreadData, ThreadQuestion, ThreadRequest } from './thread.ts'
 
 export interface TestFleetOptions {

@@ -12,7 +12,7 @@
  * but still advances the sequence, so the client sees a gap. A gap also signals that this node has lost a token. After
  * a gap, the client must revalidate everything that it got from this node.
  */
-import { type FrameWriter, type News, writeNews } from '@ringhold/sdk/protocol'
+import { type FrameWriter, type News, writeNews } from '@ringhold/sdk/internal/protocol'
 import { hash32Bytes, tokenCount } from '@ringhold/sdk/ring'
 
 /**

@@ -1,4 +1,4 @@
-import type { Topology } from '@ringhold/sdk/protocol'
+import type { Topology } from '@ringhold/sdk/internal/protocol'
 import Fastify from 'fastify'
 import { TopologyFeed, topologyRoute, waitersMax } from '#node/http/admin/topology-route.js'
 import { test } from '#tap'

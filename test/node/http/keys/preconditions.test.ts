@@ -1,4 +1,4 @@
-import { conditionVersionsMax } from '@ringhold/sdk/protocol'
+import { conditionVersionsMax } from '@ringhold/sdk/internal/protocol'
 import { executeWithAnyCondition, longConditionAttemptsMax } from '#node/http/keys/preconditions.js'
 import { NodeCommand } from '#node/replication/node-command.js'
 import { test } from '#tap'

@@ -1,5 +1,5 @@
 import { Ringhold } from '@ringhold/sdk'
-import { parseTags } from '@ringhold/sdk/protocol'
+import { parseTags } from '@ringhold/sdk/internal/protocol'
 import { patienceMs } from '#support/until.js'
 import { test } from '#tap'
 import { settle, startFleet } from '../../../integration/in-process-fleet.ts'

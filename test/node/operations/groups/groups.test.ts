@@ -1,6 +1,6 @@
 /** Tests groups of keys with one hash tag on two nodes. test/redis compares the replies with those of a real Redis. */
 import { join } from 'node:path'
-import { hashFieldsMax } from '@ringhold/sdk/protocol'
+import { hashFieldsMax } from '@ringhold/sdk/internal/protocol'
 import type { CacheNode } from '#node/index.js'
 import { operate } from '#node/operations/operate.js'
 import { decodeResult, encodeProgram, groupFlag } from '#node/operations/wire/program.js'

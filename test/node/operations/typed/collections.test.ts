@@ -8,7 +8,7 @@ import {
   RingholdError,
   tagsMax,
   unpackTags,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import fc from 'fast-check'
 import { operate } from '#node/operations/operate.js'
 import { attachOperation } from '#node/operations/typed/commands.js'

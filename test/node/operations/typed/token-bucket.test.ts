@@ -1,5 +1,5 @@
 /** Tests the rate limiter at the coordinator against a token bucket that computes with exact integers. */
-import type { BucketResult, BucketSettings } from '@ringhold/sdk/protocol'
+import type { BucketResult, BucketSettings } from '@ringhold/sdk/internal/protocol'
 import fc from 'fast-check'
 import { test } from '#tap'
 import { sampledRuns } from '../../../sample.ts'

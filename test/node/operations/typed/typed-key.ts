@@ -1,4 +1,4 @@
-import type { Operation, OperationResults, OperationType } from '@ringhold/sdk/protocol'
+import type { Operation, OperationResults, OperationType } from '@ringhold/sdk/internal/protocol'
 import type { CacheSettings } from '#node/config/caches.js'
 import { operate } from '#node/operations/operate.js'
 import { operationCommand, operationResultOf } from '#node/operations/typed/commands.js'

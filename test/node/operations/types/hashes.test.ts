@@ -3,7 +3,7 @@
 import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { Ringhold } from '@ringhold/sdk'
-import { hashFieldsMax, hashType, readHashFields, storedHashOf } from '@ringhold/sdk/protocol'
+import { hashFieldsMax, hashType, readHashFields, storedHashOf } from '@ringhold/sdk/internal/protocol'
 import fc from 'fast-check'
 import { type EntryEdit, readEntry, saveEntry } from '#cli/console/entries.js'
 import type { CacheNode } from '#node/index.js'

@@ -1,5 +1,5 @@
 /** Tests that a command with many members does little work before it is refused, and that the size check is exact. */
-import { collectionTypes } from '@ringhold/sdk/protocol'
+import { collectionTypes } from '@ringhold/sdk/internal/protocol'
 import fc from 'fast-check'
 import { Group } from '#node/operations/groups/group.js'
 import { applyInGroup } from '#node/operations/groups/group-commands.js'

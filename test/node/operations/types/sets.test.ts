@@ -1,5 +1,5 @@
 /** Tests sets and sorted sets on two nodes. test/redis compares the replies with those of a real Redis. */
-import { collectionTypes, hashFieldsMax } from '@ringhold/sdk/protocol'
+import { collectionTypes, hashFieldsMax } from '@ringhold/sdk/internal/protocol'
 import { type EntryEdit, readEntry, saveEntry } from '#cli/console/entries.js'
 import type { CacheNode } from '#node/index.js'
 import { formatDouble } from '#node/operations/wire/double.js'

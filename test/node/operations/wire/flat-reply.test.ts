@@ -1,4 +1,4 @@
-import { FrameWriter } from '@ringhold/sdk/protocol'
+import { FrameWriter } from '@ringhold/sdk/internal/protocol'
 import { CommandError } from '#node/operations/wire/errors.js'
 import { flatten } from '#node/operations/wire/flat-reply.js'
 import { decodeResult, encodeResult, resultBytes } from '#node/operations/wire/program.js'

@@ -1,6 +1,6 @@
 /** Tests anti-entropy repair, in which the owners of a token compare digests and exchange the entries that differ. */
 
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { tokenOf } from '@ringhold/sdk/ring'
 import fc from 'fast-check'
 import { TokenSet } from '#node/replication/token-set.js'

@@ -1,5 +1,5 @@
 /** Tests how the commands of clients that do not know the ring are forwarded in batches. */
-import { type ByteCommand, RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { answerBytesMax } from '#node/replication/commands/batch-execution.js'
 import { batchedBytesMax } from '#node/replication/commands/forward-batches.js'
 import { lateAfterMs } from '#node/replication/commands/late-writes.js'

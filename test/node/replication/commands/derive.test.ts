@@ -1,6 +1,6 @@
 /** Tests the read-modify-write commands: increment, touch, get-and-touch and take. */
 
-import { type ByteCommand, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, type Outcome, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { NodeCommand } from '#node/replication/node-command.js'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
 import { test } from '#tap'

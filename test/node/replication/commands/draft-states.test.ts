@@ -1,5 +1,5 @@
 /** Tests that a draft reports each use that its state does not allow, and that no buffer is lost then. */
-import { isAssertionFailure } from '@ringhold/sdk/protocol'
+import { isAssertionFailure } from '@ringhold/sdk/internal/protocol'
 import { Draft } from '#node/replication/commands/draft.js'
 import { Write } from '#node/replication/commands/in-flight-write.js'
 import { LargeValue, LargeValues } from '#node/replication/commands/large-values.js'

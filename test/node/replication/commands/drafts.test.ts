@@ -1,5 +1,5 @@
 /** Tests how changes to large values are replicated as patches, and how much of a value a command touches. */
-import { collectionTypes, type Hit, packTags, RingholdError } from '@ringhold/sdk/protocol'
+import { collectionTypes, type Hit, packTags, RingholdError } from '@ringhold/sdk/internal/protocol'
 import fc from 'fast-check'
 import { operate } from '#node/operations/operate.js'
 import { groupType } from '#node/operations/types/values.js'

@@ -1,5 +1,5 @@
 /** Tests that a write which changes nothing holds up no later write, and reports only what has been applied. */
-import { type Operation, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import { type Operation, type Outcome, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { operationResultOf } from '#node/operations/typed/commands.js'
 import { heldOverheadBytes, heldRepliesBytesMax } from '#node/replication/commands/held-replies.js'
 import { defaultReplicationSettings } from '#node/replication/settings.js'

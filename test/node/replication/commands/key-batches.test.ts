@@ -1,5 +1,5 @@
 /** Tests how a coordinator replicates and stores the key batches of many clients. */
-import { type Command, encodeKeyBatch, keyBatchBytesMax, packTags } from '@ringhold/sdk/protocol'
+import { type Command, encodeKeyBatch, keyBatchBytesMax, packTags } from '@ringhold/sdk/internal/protocol'
 import { attachKeyBatch } from '#node/operations/key-batch-request.js'
 import { largeRecordBytes } from '#node/replication/commands/replica-logs.js'
 import { test } from '#tap'

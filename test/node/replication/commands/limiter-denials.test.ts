@@ -1,5 +1,5 @@
 /** Tests that a fleet counts each denied limiter call once, however its reply comes about. */
-import { encodeKeyBatch, encodeOperation } from '@ringhold/sdk/protocol'
+import { encodeKeyBatch, encodeOperation } from '@ringhold/sdk/internal/protocol'
 import { attachKeyBatch } from '#node/operations/key-batch-request.js'
 import { test } from '#tap'
 import { busyFleet, resultOf, setTo } from '../busy-key.ts'

@@ -1,4 +1,11 @@
-import { type ByteCommand, FrameReader, FrameWriter, Names, packTags, writeCommand } from '@ringhold/sdk/protocol'
+import {
+  type ByteCommand,
+  FrameReader,
+  FrameWriter,
+  Names,
+  packTags,
+  writeCommand,
+} from '@ringhold/sdk/internal/protocol'
 import { NodeCommand } from '#node/replication/node-command.js'
 import { test } from '#tap'
 

@@ -1,5 +1,5 @@
 /** Tests the commands of an SDK client that sends all of them through one node. */
-import { type ByteCommand, RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { NodeCommand } from '#node/replication/node-command.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { test } from '#tap'

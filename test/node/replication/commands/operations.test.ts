@@ -1,5 +1,5 @@
 /** Tests how operations are replicated with group commit, and how their retries are answered. */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { decodeResult } from '#node/operations/wire/program.js'
 import { groupCommitBytesMax } from '#node/replication/commands/group-commit.js'
 import { hintedReplyBytesMax } from '#node/replication/commands/hinted-handoff.js'

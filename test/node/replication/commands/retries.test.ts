@@ -1,5 +1,5 @@
 /** Tests the replies to retried writes, and how a node reports writes that did not reach every replica. */
-import { type ByteCommand, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, type Outcome, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { dataParts } from '#node/replication/data-parts.js'
 import { NodeCommand } from '#node/replication/node-command.js'
 import { defaultReplicationSettings } from '#node/replication/settings.js'

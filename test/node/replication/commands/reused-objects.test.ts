@@ -1,5 +1,5 @@
 /** Plain writes reuse their objects and read their values from reused buffers. No write may see another's state. */
-import type { RingholdError } from '@ringhold/sdk/protocol'
+import type { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { WriteView } from '#node/memory/write-view.js'
 import type { CommandResult } from '#node/replication/commands/command-result.js'
 import { Executor } from '#node/replication/executor.js'

@@ -1,5 +1,5 @@
 /** Tests how typed operations are forwarded and replicated, and how their retries are answered. */
-import { type Operation, RingholdError } from '@ringhold/sdk/protocol'
+import { type Operation, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { operationCommand, operationResultOf } from '#node/operations/typed/commands.js'
 import { test } from '#tap'
 import { type Answer, SmallNet } from '../small-net.ts'

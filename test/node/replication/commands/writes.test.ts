@@ -1,4 +1,4 @@
-import { type ByteCommand, type Condition, keepExpiryVersion } from '@ringhold/sdk/protocol'
+import { type ByteCommand, type Condition, keepExpiryVersion } from '@ringhold/sdk/internal/protocol'
 import { largeRecordBytes } from '#node/replication/commands/replica-logs.js'
 import { dataParts } from '#node/replication/data-parts.js'
 import { NodeCommand } from '#node/replication/node-command.js'

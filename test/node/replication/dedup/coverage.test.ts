@@ -1,5 +1,5 @@
 /** Tests which retries a node executes when it has no record of their first attempt. */
-import { type ByteCommand, RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { dataParts } from '#node/replication/data-parts.js'
 import { watermarkKeptMs } from '#node/replication/dedup/sequence-watermarks.js'
 import { NodeCommand } from '#node/replication/node-command.js'

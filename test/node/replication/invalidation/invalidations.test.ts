@@ -1,4 +1,4 @@
-import { defaultLimits, encodeTag, packTags, type RingholdError } from '@ringhold/sdk/protocol'
+import { defaultLimits, encodeTag, packTags, type RingholdError } from '@ringhold/sdk/internal/protocol'
 import { dataParts } from '#node/replication/data-parts.js'
 import { broadcastMsMax } from '#node/replication/invalidation/broadcasts.js'
 import { invalidationRoundsMax } from '#node/replication/invalidation/invalidations.js'

@@ -1,5 +1,5 @@
 /** Tests the numbers of copies that writes report while a ring token has two coordinators, or changes hands. */
-import type { ByteCommand } from '@ringhold/sdk/protocol'
+import type { ByteCommand } from '@ringhold/sdk/internal/protocol'
 import { NodeCommand } from '#node/replication/node-command.js'
 import { test } from '#tap'
 import { SmallNet, type SmallNode } from '../small-net.ts'

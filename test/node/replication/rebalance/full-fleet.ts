@@ -1,6 +1,6 @@
 /** A fleet in virtual time whose memory is full, under a skewed read-through load. */
-import type { Member, Status } from '@ringhold/sdk/membership'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import type { Member, Status } from '@ringhold/sdk/internal/membership'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { dataParts } from '#node/replication/data-parts.js'
 import { Handover, type HandoverEnd } from '#node/replication/rebalance/handover.js'
 import type { ReplicationStatus } from '#node/replication/status.js'

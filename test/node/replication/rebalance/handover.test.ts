@@ -1,5 +1,5 @@
 /** Tests how long a leaving node waits for its successors, and what they report if it ends too early. */
-import type { Status, View } from '@ringhold/sdk/membership'
+import type { Status, View } from '@ringhold/sdk/internal/membership'
 import { dataParts } from '#node/replication/data-parts.js'
 import { causeOf, entriesOf, Handover, type LeaveSettings, leaveMsMax } from '#node/replication/rebalance/handover.js'
 import { test } from '#tap'

@@ -2,7 +2,7 @@
  * Tests rebalancing ("sync"), in which a node that has become the coordinator of a ring token pulls the token's entries
  * from other nodes.
  */
-import { encodeTag, packTags } from '@ringhold/sdk/protocol'
+import { encodeTag, packTags } from '@ringhold/sdk/internal/protocol'
 import { dataParts } from '#node/replication/data-parts.js'
 import { PullQueue } from '#node/replication/rebalance/pull-queue.js'
 import { TokenSet } from '#node/replication/token-set.js'

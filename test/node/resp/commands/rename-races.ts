@@ -4,7 +4,7 @@
  * slower in a thread in which tap tracks them.
  */
 import { parentPort } from 'node:worker_threads'
-import { type Hit, type Outcome, selfChecks } from '@ringhold/sdk/protocol'
+import { type Hit, type Outcome, selfChecks } from '@ringhold/sdk/internal/protocol'
 import { operate } from '#node/operations/operate.js'
 import { CommandError } from '#node/operations/wire/errors.js'
 import { ok } from '#node/operations/wire/reply.js'

@@ -1,5 +1,5 @@
 /** Tests `RENAME` on two nodes. test/redis compares the replies with those of a real Redis. */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { CacheNode } from '#node/index.js'
 import { overdraftsMax } from '#node/memory/account.js'
 import { takeOperation } from '#node/operations/types/entry-operations.js'

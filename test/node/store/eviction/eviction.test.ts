@@ -1,4 +1,4 @@
-import { encodeTag, keptType, packTags } from '@ringhold/sdk/protocol'
+import { encodeTag, keptType, packTags } from '@ringhold/sdk/internal/protocol'
 import type { ByteStore } from '#node/store/byte-store.js'
 import type { KeyLocation } from '#node/store/store.js'
 import { tagHash } from '#node/store/tag-log.js'

@@ -1,4 +1,4 @@
-import { lockType } from '@ringhold/sdk/protocol'
+import { lockType } from '@ringhold/sdk/internal/protocol'
 import { ByteStore } from '#node/store/byte-store.js'
 import { markerValueBytesMax } from '#node/store/eviction/markers.js'
 import { test } from '#tap'

@@ -1,6 +1,6 @@
 /** A cache within its `memoryShare` never loses an entry to another cache's writes. */
 
-import { keptType } from '@ringhold/sdk/protocol'
+import { keptType } from '@ringhold/sdk/internal/protocol'
 import { ByteStore } from '#node/store/byte-store.js'
 import type { Entry, KeyLocation } from '#node/store/store.js'
 import { test } from '#tap'

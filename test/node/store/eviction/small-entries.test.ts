@@ -1,4 +1,4 @@
-import { lockType } from '@ringhold/sdk/protocol'
+import { lockType } from '@ringhold/sdk/internal/protocol'
 import { StoreEngine } from '#node/store/engine.js'
 import { passedBytesMax, smallEntriesMax } from '#node/store/eviction/eviction.js'
 import { candidateSettings, type EvictionSettings, passesMax } from '#node/store/eviction/settings.js'

@@ -10,7 +10,7 @@ import {
   readCommand,
   writeCommand,
   writeSignal,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import fc from 'fast-check'
 import { test } from '#tap'
 import { holds } from '../../../property.ts'

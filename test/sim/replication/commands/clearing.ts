@@ -4,8 +4,8 @@
  * Nor may the value that it had overwritten return. This is checked as long as no link has failed since the fleet
  * last converged.
  */
-import type { ByteCommand } from '@ringhold/sdk/protocol'
-import { encodeTag, packTags } from '@ringhold/sdk/protocol'
+import type { ByteCommand } from '@ringhold/sdk/internal/protocol'
+import { encodeTag, packTags } from '@ringhold/sdk/internal/protocol'
 import { tagHash } from '#node/store/tag-log.js'
 import type { SimClient } from '../sim-client.ts'
 import { oneOf, type Random, streamOf } from '../streams.ts'

@@ -6,7 +6,7 @@
  *  - A key whose deletion was acknowledged is not read while no link is broken, nor after the fleet has healed.
  *  - A key that was not deleted is still there at the end, unless links were broken or too many processes crashed.
  */
-import { type ByteCommand, encodeTag, packTags } from '@ringhold/sdk/protocol'
+import { type ByteCommand, encodeTag, packTags } from '@ringhold/sdk/internal/protocol'
 import { tagHash } from '#node/store/tag-log.js'
 import { cacheName as cache, contentType, keysOf, type SimKey } from '../keys.ts'
 import { breaksLinks } from '../plan.ts'

@@ -8,7 +8,7 @@
  *
  * The workload runs during all faults, but its results are checked only until a fault occurs that can lose a write.
  */
-import { type ByteCommand, RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { ScanPosition } from '#node/replication/wire/messages.js'
 import type { ScanPage } from '#node/scans/scan.js'
 import type { Ending, SimClient } from '../sim-client.ts'

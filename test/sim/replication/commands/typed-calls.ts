@@ -7,7 +7,12 @@
  *   - A new member is added once, is then found, and is removed once, also if the reply comes from a retry.
  *   - In no interval does a bucket allow more than its policy, and it denies only if the requests could have emptied it.
  */
-import { type Operation, type OperationResults, type OperationType, RingholdError } from '@ringhold/sdk/protocol'
+import {
+  type Operation,
+  type OperationResults,
+  type OperationType,
+  RingholdError,
+} from '@ringhold/sdk/internal/protocol'
 import { operationCommand, operationResultOf } from '#node/operations/typed/commands.js'
 import { cacheName } from '../keys.ts'
 import type { SimNode } from '../sim-node.ts'

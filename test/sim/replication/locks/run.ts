@@ -6,7 +6,7 @@
  * The SDK uses promises, so unlike ../run.ts, this run lets them settle after each event that reaches a contender.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { type RingholdError, selfChecks } from '@ringhold/sdk/protocol'
+import { type RingholdError, selfChecks } from '@ringhold/sdk/internal/protocol'
 import { findDivergence } from '../convergence.ts'
 import { keysOf, type SimKey } from '../keys.ts'
 import type { Plan } from '../plan.ts'

@@ -1,5 +1,5 @@
 /** The operator's tasks and mistakes. Each must keep the entries, stop before it costs any, or be warned of. */
-import { type RingholdError, selfChecks } from '@ringhold/sdk/protocol'
+import { type RingholdError, selfChecks } from '@ringhold/sdk/internal/protocol'
 import { lostAfterMs } from '#node/membership/seeds.js'
 import { urlOf } from '../sim-node.ts'
 import { Operator } from './operator.ts'

@@ -2,7 +2,7 @@
  * A simulated operator, who follows docs/operations.md on a fleet with real entries. The operator sees only what a
  * deployment shows: whether a process has exited, whether it is ready, and the warnings in its statistics.
  */
-import type { ByteCommand } from '@ringhold/sdk/protocol'
+import type { ByteCommand } from '@ringhold/sdk/internal/protocol'
 import { cacheName as cache, contentType, keysOf, type SimKey } from '../keys.ts'
 import { type Deployment, type SimNode, urlOf } from '../sim-node.ts'
 import { between, type Random, streamOf } from '../streams.ts'

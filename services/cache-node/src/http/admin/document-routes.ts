@@ -1,7 +1,7 @@
 /** Serves the API reference (GET /openapi.json and GET /docs), which is generated at build time, and the root page. */
 import { readFile } from 'node:fs/promises'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import * as Type from 'typebox'
 import { NoQuery } from '../schema.ts'
 

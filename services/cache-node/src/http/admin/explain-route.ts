@@ -1,5 +1,5 @@
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { checkCacheName, checkKey } from '@ringhold/sdk/protocol'
+import { checkCacheName, checkKey } from '@ringhold/sdk/internal/protocol'
 import type { Static } from 'typebox'
 import * as Type from 'typebox'
 import { rawKeyOf } from '../keys/exchange.ts'

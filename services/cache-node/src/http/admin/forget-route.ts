@@ -1,5 +1,5 @@
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import * as Type from 'typebox'
 import type { Authorizer } from '../../auth/authorizer.ts'
 import type { WriteOffs } from '../../membership/write-offs.ts'

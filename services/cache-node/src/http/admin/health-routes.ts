@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import * as Type from 'typebox'
 import { isPlaintextProbe } from '../../net/plaintext.ts'
 import { type Notice, readinessHeader, type Unreadiness } from '../../observability/health.ts'

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { checkCacheName, RingholdError } from '@ringhold/sdk/protocol'
+import { checkCacheName, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import * as Type from 'typebox'
 import { biggestKeysMax } from '../../key-sizes/biggest-keys.ts'

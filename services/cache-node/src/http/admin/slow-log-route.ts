@@ -1,5 +1,5 @@
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { checkCacheName } from '@ringhold/sdk/protocol'
+import { checkCacheName } from '@ringhold/sdk/internal/protocol'
 import type { Static } from 'typebox'
 import * as Type from 'typebox'
 import type { Authorizer } from '../../auth/authorizer.ts'

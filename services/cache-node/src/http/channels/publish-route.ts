@@ -1,6 +1,6 @@
 /** POST /v1/channels/{channel} publishes the request body. */
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { checkContentType, defaultContentType, messageBytesMax, RingholdError } from '@ringhold/sdk/protocol'
+import { checkContentType, defaultContentType, messageBytesMax, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { FastifyRequest } from 'fastify'
 import * as Type from 'typebox'
 import type { Principal } from '../../auth/principal.ts'

@@ -1,6 +1,6 @@
 /** What the requests to publish and to subscribe share: their names, and their order on a connection. */
 import type { Socket } from 'node:net'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { onRequestHookHandler } from 'fastify'
 import type { Authorizer } from '../../auth/authorizer.ts'
 import { isAborted } from '../../net/connection-end.ts'

@@ -1,6 +1,6 @@
 /** GET /v1/channels/{channel} and GET /v1/channels stream messages as server-sent events. */
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import * as Type from 'typebox'
 import { subscribeGrantsOf } from '../../auth/channels.ts'

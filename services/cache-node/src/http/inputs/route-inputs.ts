@@ -6,7 +6,7 @@
  *      any other part                                               ─► ringhold-warning, and the status stays
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { headerNames } from '@ringhold/sdk/protocol'
+import { headerNames } from '@ringhold/sdk/internal/protocol'
 import type { FastifyInstance, FastifyReply, FastifyRequest, FastifySchema, preHandlerHookHandler } from 'fastify'
 import { hasBody } from '../../net/strictness.ts'
 import { quoted } from '../../net/validation-errors.ts'

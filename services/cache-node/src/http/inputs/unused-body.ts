@@ -2,7 +2,7 @@
  * Examines the body of a deleting request whose route takes none. Clients put a prefix or a condition there by mistake,
  * as JSON or as a form, and the request would then delete more than they asked for.
  */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { FastifyRequest } from 'fastify'
 import { decodeText } from '../../config/text-file.ts'
 import { quoted } from '../../net/validation-errors.ts'

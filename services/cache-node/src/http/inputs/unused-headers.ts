@@ -1,6 +1,6 @@
 /** Finds the request headers that ask for something which their route does not do. Unrelated headers never count. */
 import type { IncomingHttpHeaders } from 'node:http'
-import { headerNames, parseTraceparent } from '@ringhold/sdk/protocol'
+import { headerNames, parseTraceparent } from '@ringhold/sdk/internal/protocol'
 import { quoted } from '../../net/validation-errors.ts'
 import { sharedFields } from '../header-schemas.ts'
 

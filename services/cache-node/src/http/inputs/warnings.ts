@@ -1,6 +1,6 @@
 /** Reports the parts of a request that were ignored or probably misread, in the `ringhold-warning` response header. */
 import type { ServerResponse } from 'node:http'
-import { headerNames, RingholdError } from '@ringhold/sdk/protocol'
+import { headerNames, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 
 /** The most characters of warnings in a reply. By default, nginx refuses a reply with more than 4 KiB of headers. */

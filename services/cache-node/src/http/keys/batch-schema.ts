@@ -1,5 +1,5 @@
 /** The schemas of a batch's commands and outcomes. */
-import { batchCommandsMax, defaultLimits, headerNames } from '@ringhold/sdk/protocol'
+import { batchCommandsMax, defaultLimits, headerNames } from '@ringhold/sdk/internal/protocol'
 import type { Static, TProperties, TSchema } from 'typebox'
 import * as Type from 'typebox'
 import { minCopiesField } from '../header-schemas.ts'

@@ -8,7 +8,7 @@
  * JSON is copied as text in both directions. Parsing and serializing it again would round 64-bit integers, rewrite
  * `1.0` as `1`, reorder numeric keys, and overflow the stack on deeply nested values.
  */
-import { defaultContentType, isUtf8, isWellFormed, RingholdError } from '@ringhold/sdk/protocol'
+import { defaultContentType, isUtf8, isWellFormed, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { type JsonPath, walkJson } from '../../config/json-source.ts'
 import { quoted } from '../../net/validation-errors.ts'
 

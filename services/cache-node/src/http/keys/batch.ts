@@ -18,7 +18,7 @@ import {
   problemOf,
   RingholdError,
   unpackTags,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { Caches } from '../../config/caches.ts'
 import type { Accounts } from '../../memory/accounts.ts'
 import { quoted } from '../../net/validation-errors.ts'

@@ -6,7 +6,7 @@
  */
 import { isUtf8 } from 'node:buffer'
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { assert, RingholdError } from '@ringhold/sdk/protocol'
+import { assert, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { isRounded, type JsonPath, pathText, walkJson } from '../../config/json-source.ts'
 import { allowanceBytes, type Holder } from '../../memory/account.ts'

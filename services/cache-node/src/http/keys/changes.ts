@@ -3,7 +3,7 @@
  * JSON.
  */
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { checkTtlMs, headerNames } from '@ringhold/sdk/protocol'
+import { checkTtlMs, headerNames } from '@ringhold/sdk/internal/protocol'
 import type { FastifyReply, FastifyRequest, preValidationHookHandler } from 'fastify'
 import * as Type from 'typebox'
 import type { Accounts } from '../../memory/accounts.ts'

@@ -8,7 +8,7 @@ import {
   headerNames,
   type Miss,
   RingholdError,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import * as Type from 'typebox'
 import { quoted } from '../../net/validation-errors.ts'
 import { strict } from '../schema.ts'

@@ -22,7 +22,7 @@ import {
   unpackTags,
   type Version,
   type Written,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
 import type { FastifyRequest } from 'fastify'
 import { quoted } from '../../net/validation-errors.ts'

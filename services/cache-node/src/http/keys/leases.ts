@@ -8,7 +8,7 @@
  */
 import { randomInt } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
-import { type ByteCommand, type Condition, headerNames, RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, type Condition, headerNames, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { FastifyReply } from 'fastify'
 import { quoted } from '../../net/validation-errors.ts'
 import type { CommandResult } from '../../replication/executor.ts'

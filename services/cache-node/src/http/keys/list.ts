@@ -1,7 +1,7 @@
 /** Routes that list, count, clear or invalidate the keys of whole caches. Single-key routes are in routes.ts. */
 import type { IncomingMessage } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { batchBytesMax, checkCacheName, parseTags, RingholdError } from '@ringhold/sdk/protocol'
+import { batchBytesMax, checkCacheName, parseTags, RingholdError } from '@ringhold/sdk/internal/protocol'
 import * as Type from 'typebox'
 import type { Authorizer } from '../../auth/authorizer.ts'
 import { completeListing } from '../../auth/listable-caches.ts'

@@ -18,7 +18,7 @@ import {
   packTags,
   type RankedMember,
   RingholdError,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { Caches } from '../../config/caches.ts'
 import { quoted } from '../../net/validation-errors.ts'
 import { operationCommand, operationResultOf } from '../../operations/typed/commands.ts'

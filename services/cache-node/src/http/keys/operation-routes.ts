@@ -1,6 +1,6 @@
 /** The routes that run a typed operation on one key: a call on a hash, a set or a sorted set, and the rate limiter. */
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { type Ack, batchBytesMax, headerNames, operationKindOf, RingholdError } from '@ringhold/sdk/protocol'
+import { type Ack, batchBytesMax, headerNames, operationKindOf, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { FastifyReply, FastifyRequest, HookHandlerDoneFunction } from 'fastify'
 import * as Type from 'typebox'
 import type { Caches } from '../../config/caches.ts'

@@ -6,7 +6,7 @@ import {
   operationKinds,
   tagBytesMax,
   tagsMax,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { Static, TProperties } from 'typebox'
 import * as Type from 'typebox'
 import { Count, strict, validTtlMs } from '../schema.ts'

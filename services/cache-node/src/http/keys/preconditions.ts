@@ -9,7 +9,7 @@ import {
   parseEtags,
   RingholdError,
   type Version,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import { quoted } from '../../net/validation-errors.ts'
 import { conditionHolds } from '../../replication/commands/in-flight-write.ts'
 import type { CommandResult } from '../../replication/executor.ts'

@@ -15,7 +15,7 @@ import {
   type MissReason,
   RingholdError,
   type Version,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { FastifySchema } from 'fastify'
 import * as Type from 'typebox'
 import { allowanceBytes, Balance } from '../../memory/account.ts'

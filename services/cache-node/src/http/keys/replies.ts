@@ -1,5 +1,5 @@
 /** Describes the replies that the routes for one key share, for the OpenAPI document. */
-import { headerNames } from '@ringhold/sdk/protocol'
+import { headerNames } from '@ringhold/sdk/internal/protocol'
 import type { ResponseHeader } from '../header-schemas.ts'
 import { anyValue, type ReplyDescription } from '../schema.ts'
 

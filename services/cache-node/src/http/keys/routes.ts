@@ -3,7 +3,7 @@
  * read-modify-write commands in changes.ts.
  */
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { defaultContentType, headerNames, RingholdError } from '@ringhold/sdk/protocol'
+import { defaultContentType, headerNames, RingholdError } from '@ringhold/sdk/internal/protocol'
 import * as Type from 'typebox'
 import type { Accounts } from '../../memory/accounts.ts'
 import { tagsField, writeFields } from '../header-schemas.ts'

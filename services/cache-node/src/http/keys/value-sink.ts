@@ -6,7 +6,7 @@
  *      not needed      no buffer, for HEAD and for 304 and 412 replies
  */
 import type { ServerResponse } from 'node:http'
-import { freshOf, type Miss, type Version } from '@ringhold/sdk/protocol'
+import { freshOf, type Miss, type Version } from '@ringhold/sdk/internal/protocol'
 import { allowanceBytes } from '../../memory/account.ts'
 import { type Accounts, Buffers } from '../../memory/accounts.ts'
 import { whenClosed } from '../../net/connection-end.ts'

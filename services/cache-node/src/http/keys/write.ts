@@ -10,7 +10,7 @@ import {
   checkTtlMs,
   headerNames,
   RingholdError,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Static } from 'typebox'
 import * as Type from 'typebox'

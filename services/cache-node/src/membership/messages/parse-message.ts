@@ -3,8 +3,8 @@
  * `__proto__` are dropped. If any field is invalid, the whole message is rejected and has no effect. Only an
  * unreadable `version` is left out instead, so that a later release can change its format.
  */
-import { type Member, type Status, statuses } from '@ringhold/sdk/membership'
-import { isErrorCode, isFleetId } from '@ringhold/sdk/protocol'
+import { type Member, type Status, statuses } from '@ringhold/sdk/internal/membership'
+import { isErrorCode, isFleetId } from '@ringhold/sdk/internal/protocol'
 import { maxWeight } from '@ringhold/sdk/ring'
 import {
   accusersMax,

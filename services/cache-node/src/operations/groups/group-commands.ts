@@ -5,7 +5,7 @@ import {
   hashItemEnd,
   hashItemHeadBytes as headBytes,
   highestLimits,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { Arguments, Command } from '../command.ts'
 import type { KeyState } from '../key-state.ts'
 import { applyToEachKey } from '../types/apply-to-each-key.ts'

@@ -10,7 +10,7 @@
  *
  * A condition is empty, `absent`, or the version that the group must have. An empty TTL means none.
  */
-import { FrameWriter } from '@ringhold/sdk/protocol'
+import { FrameWriter } from '@ringhold/sdk/internal/protocol'
 import type { Arguments, Command } from '../command.ts'
 import type { KeyState } from '../key-state.ts'
 import { hitFrameOf, takeAsHitFrame } from '../types/hit-frame.ts'

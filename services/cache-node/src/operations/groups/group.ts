@@ -2,7 +2,7 @@
  * A group while an operation runs on it: the stored members, and the writes so far. It takes the place of the entry in
  * the operation's `KeyState`. A write returns a new group, so a failed command or script is undone like on any key.
  */
-import { hashFieldsMax, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import { hashFieldsMax, RingholdError, type Version } from '@ringhold/sdk/internal/protocol'
 import type { OperationEntry } from '../../replication/commands/operation.ts'
 import { Patch } from '../../replication/patch.ts'
 import type { KeyState } from '../key-state.ts'

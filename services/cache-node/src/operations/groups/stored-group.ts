@@ -13,7 +13,7 @@ import {
   hashFieldsMax,
   hashItemHeadBytes as headBytes,
   hashItemEnd as itemEnd,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { OperationEntry } from '../../replication/commands/operation.ts'
 import { Patch, u32At } from '../../replication/patch.ts'
 import type { KeyState } from '../key-state.ts'

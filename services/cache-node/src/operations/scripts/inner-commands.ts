@@ -1,5 +1,5 @@
 /** The commands that a script runs with `redis.call`. They are the ordinary commands on one key, and a few without keys. */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Command } from '../command.ts'
 import { Group } from '../groups/group.ts'
 import { applyInGroup, keyOutside, runsInGroup } from '../groups/group-commands.ts'

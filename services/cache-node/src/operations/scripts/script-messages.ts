@@ -1,5 +1,5 @@
 /** Collects the messages that a script publishes. They return to the client's node together with the script's reply. */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Publication } from '../../pubsub/message.ts'
 import { ScriptAbort } from '../lua/limits.ts'
 import { commandErrorOf } from '../wire/errors.ts'

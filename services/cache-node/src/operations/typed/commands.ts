@@ -20,7 +20,7 @@ import {
   readOperation,
   readOperationResult,
   ttlMsMax,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { CacheSettings, Caches } from '../../config/caches.ts'
 import { NodeCommand } from '../../replication/node-command.ts'
 import { encodeTypedProgram, operationBytes } from '../wire/program.ts'

@@ -1,5 +1,5 @@
 /** Checks the condition of a typed write on its one element. */
-import { collectionTypes, elementFingerprintOf, type OperationHead } from '@ringhold/sdk/protocol'
+import { collectionTypes, elementFingerprintOf, type OperationHead } from '@ringhold/sdk/internal/protocol'
 import type { KeyState } from '../key-state.ts'
 import { StoredHash } from '../types/stored-hash.ts'
 import { StoredMembers } from '../types/stored-members.ts'

@@ -1,5 +1,5 @@
 /** The typed operations on a hash. */
-import { type OperationHead, RingholdError } from '@ringhold/sdk/protocol'
+import { type OperationHead, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { incremented } from '../../replication/commands/counter.ts'
 import type { KeyState } from '../key-state.ts'
 import { floatSumOf } from '../types/counters.ts'

@@ -1,5 +1,5 @@
 /** The typed operations on a set. */
-import { collectionTypes } from '@ringhold/sdk/protocol'
+import { collectionTypes } from '@ringhold/sdk/internal/protocol'
 import type { KeyState } from '../key-state.ts'
 import type { NamedMember } from '../types/member-order.ts'
 import { StoredMembers } from '../types/stored-members.ts'

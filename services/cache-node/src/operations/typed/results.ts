@@ -7,7 +7,7 @@ import {
   putFloat64,
   RingholdError,
   resultTags,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 
 export const absentResult = Uint8Array.of(resultTags.absent)
 export const presentResult = Uint8Array.of(resultTags.present)

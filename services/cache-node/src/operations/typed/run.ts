@@ -9,7 +9,7 @@ import {
   RingholdError,
   resultHeadBytesMax,
   unpackTags,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import { tooLarge } from '../../replication/commands/derive.ts'
 import type { OperationResult } from '../../replication/commands/operation.ts'
 import type { KeyState } from '../key-state.ts'

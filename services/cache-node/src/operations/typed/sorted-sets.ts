@@ -1,5 +1,5 @@
 /** The typed operations on a sorted set. */
-import { collectionTypes, float64At, type OperationHead, RingholdError } from '@ringhold/sdk/protocol'
+import { collectionTypes, float64At, type OperationHead, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { KeyState } from '../key-state.ts'
 import { inStoredOrder, type NamedMember } from '../types/member-order.ts'
 import { StoredMembers } from '../types/stored-members.ts'

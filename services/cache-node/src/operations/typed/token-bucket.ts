@@ -13,7 +13,7 @@ import {
   type OperationHead,
   RingholdError,
   readBucket,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { OperationEntry, OperationResult } from '../../replication/commands/operation.ts'
 import { numbersResult } from './results.ts'
 

@@ -1,5 +1,5 @@
 /** The parts that the commands on hashes, sets and sorted sets share: their properties, limits and scans. */
-import { type CollectionType, hashFieldsMax, highestLimits } from '@ringhold/sdk/protocol'
+import { type CollectionType, hashFieldsMax, highestLimits } from '@ringhold/sdk/internal/protocol'
 import { Glob } from '../../scans/glob.ts'
 import type { Arguments, Command } from '../command.ts'
 import type { KeyState } from '../key-state.ts'

@@ -8,7 +8,7 @@ import {
   hashFieldsMax,
   hashItemEnd,
   hashItemHeadBytes as headBytes,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import { Pieces } from '../../replication/patch.ts'
 import type { ValueIndex } from '../../store/value-notes.ts'
 

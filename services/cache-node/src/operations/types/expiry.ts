@@ -1,5 +1,5 @@
 /** Expiry arguments, and the conditions of `EXPIRE`. */
-import { ttlMsMax } from '@ringhold/sdk/protocol'
+import { ttlMsMax } from '@ringhold/sdk/internal/protocol'
 import { int64Max, int64Min } from '../../replication/commands/counter.ts'
 import type { Arguments } from '../command.ts'
 import type { KeyState } from '../key-state.ts'

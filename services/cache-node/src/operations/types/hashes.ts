@@ -1,5 +1,5 @@
 /** The commands on hashes. A hash is one entry (stored-hash.ts). */
-import { collectionTypes, hashFieldsMax } from '@ringhold/sdk/protocol'
+import { collectionTypes, hashFieldsMax } from '@ringhold/sdk/internal/protocol'
 import { incremented } from '../../replication/commands/counter.ts'
 import type { Arguments, Command } from '../command.ts'
 import type { KeyState } from '../key-state.ts'

@@ -1,5 +1,5 @@
 /** A whole entry as the reply of an operation. It is a hit frame of the binary protocol, so it has the TTL and tags. */
-import { FrameReader, FrameWriter, type Hit, readAnswer, writeOutcome } from '@ringhold/sdk/protocol'
+import { FrameReader, FrameWriter, type Hit, readAnswer, writeOutcome } from '@ringhold/sdk/internal/protocol'
 import { messageBytesMax } from '../../replication/wire/layout.ts'
 import type { KeyState } from '../key-state.ts'
 

@@ -1,5 +1,5 @@
 /** The commands that delete and rename keys, check for them, and read or change their TTL. */
-import { collectionTypeOf } from '@ringhold/sdk/protocol'
+import { collectionTypeOf } from '@ringhold/sdk/internal/protocol'
 import type { Command } from '../command.ts'
 import type { KeyState } from '../key-state.ts'
 import { status } from '../wire/reply.ts'

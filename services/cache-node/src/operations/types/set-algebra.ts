@@ -8,7 +8,7 @@ import {
   hashItemEnd,
   hashItemHeadBytes as headBytes,
   highestLimits,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { Command } from '../command.ts'
 import { CorruptCollectionError } from '../wire/collection-errors.ts'
 import { copy } from '../wire/copy.ts'

@@ -1,5 +1,5 @@
 /** The commands on one set. A set is one entry (stored-members.ts). */
-import { collectionTypes, hashFieldsMax } from '@ringhold/sdk/protocol'
+import { collectionTypes, hashFieldsMax } from '@ringhold/sdk/internal/protocol'
 import type { Arguments, Command } from '../command.ts'
 import type { KeyState } from '../key-state.ts'
 import { syntaxError, tooManyElements } from '../wire/errors.ts'

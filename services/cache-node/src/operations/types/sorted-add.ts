@@ -1,5 +1,5 @@
 /** `ZADD` and `ZINCRBY`. */
-import { collectionTypes, hashFieldsMax } from '@ringhold/sdk/protocol'
+import { collectionTypes, hashFieldsMax } from '@ringhold/sdk/internal/protocol'
 import type { Arguments } from '../command.ts'
 import type { KeyState } from '../key-state.ts'
 import { parseScore } from '../wire/double.ts'

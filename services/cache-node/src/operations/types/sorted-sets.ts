@@ -1,5 +1,5 @@
 /** The commands on sorted sets. A sorted set is one entry (stored-members.ts). */
-import { collectionTypes } from '@ringhold/sdk/protocol'
+import { collectionTypes } from '@ringhold/sdk/internal/protocol'
 import type { Arguments, Command } from '../command.ts'
 import type { KeyState } from '../key-state.ts'
 import { formatDouble } from '../wire/double.ts'

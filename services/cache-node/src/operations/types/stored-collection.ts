@@ -10,7 +10,7 @@ import {
   hashFieldsMax,
   hashItemEnd,
   hashItemHeadBytes as headBytes,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { Patch, PatchBase } from '../../replication/patch.ts'
 import type { KeyState } from '../key-state.ts'
 import { CorruptCollectionError, FullCollectionError, WrongTypeError } from '../wire/collection-errors.ts'

@@ -1,5 +1,5 @@
 /** Reads and changes the fields of a key's hash. Each method passes over the hash at most once. */
-import { collectionTypes, hashItemEnd, hashItemHeadBytes as headBytes } from '@ringhold/sdk/protocol'
+import { collectionTypes, hashItemEnd, hashItemHeadBytes as headBytes } from '@ringhold/sdk/internal/protocol'
 import type { KeyState } from '../key-state.ts'
 import { CorruptCollectionError } from '../wire/collection-errors.ts'
 import { copy } from '../wire/copy.ts'

@@ -2,7 +2,7 @@
  * Reads and changes the members of a set or a sorted set. Both are stored in order, so a member is addressed by its
  * rank, and found by binary search. A plain set behaves like a sorted set in which every score is 0.
  */
-import { hashItemEnd, hashItemHeadBytes as headBytes } from '@ringhold/sdk/protocol'
+import { hashItemEnd, hashItemHeadBytes as headBytes } from '@ringhold/sdk/internal/protocol'
 import { CorruptCollectionError } from '../wire/collection-errors.ts'
 import { copy } from '../wire/copy.ts'
 import type { Request } from '../wire/request.ts'

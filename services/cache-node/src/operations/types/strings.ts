@@ -1,5 +1,5 @@
 /** The commands that read and write whole values. */
-import { collectionTypeOf } from '@ringhold/sdk/protocol'
+import { collectionTypeOf } from '@ringhold/sdk/internal/protocol'
 import type { Arguments, Command } from '../command.ts'
 import type { KeyState } from '../key-state.ts'
 import { CommandError, notAnInteger, optionError, syntaxError, wrongArity } from '../wire/errors.ts'

@@ -1,5 +1,5 @@
 /** Builds a new value from ranges of the old one and new bytes: as a patch if the old value has one, and else as a copy. */
-import { assert, FrameWriter } from '@ringhold/sdk/protocol'
+import { assert, FrameWriter } from '@ringhold/sdk/internal/protocol'
 import type { OperationEntry } from '../../replication/commands/operation.ts'
 import { type Patch, PatchWriter, patchedLength, stepKeeping } from '../../replication/patch.ts'
 import { copy } from '../wire/copy.ts'

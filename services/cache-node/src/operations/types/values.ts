@@ -1,6 +1,6 @@
 /** How the values of Redis clients are stored. */
 import { isUtf8 as isLargeUtf8 } from 'node:buffer'
-import { collectionTypeOf, isUtf8, RingholdError } from '@ringhold/sdk/protocol'
+import { collectionTypeOf, isUtf8, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { wrongType } from '../wire/errors.ts'
 import type { ProgramSettings } from '../wire/program.ts'
 

@@ -8,7 +8,7 @@ import {
   corruptCollection,
   hashFieldsMax,
   RingholdError,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 
 export class WrongTypeError extends RingholdError {
   constructor(type: CollectionType, storedContentType: string) {

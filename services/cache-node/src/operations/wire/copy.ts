@@ -1,4 +1,4 @@
-import type { FrameWriter } from '@ringhold/sdk/protocol'
+import type { FrameWriter } from '@ringhold/sdk/internal/protocol'
 
 /** Appends a range of a buffer. The caller must have reserved the bytes. */
 export function copy(writer: FrameWriter, bytes: Uint8Array, from: number, to: number): void {

@@ -5,7 +5,7 @@
  * `CLUSTERDOWN`, `MASTERDOWN` and `NOREPLICAS` to mean that a whole pipeline has failed, and may send all of it again,
  * including the commands that were executed.
  */
-import { type CollectionType, errorTable, hashFieldsMax, type RingholdError } from '@ringhold/sdk/protocol'
+import { type CollectionType, errorTable, hashFieldsMax, type RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { WriteTarget } from '../../observability/oversized-writes.ts'
 import { CorruptCollectionError, FullCollectionError, WrongTypeError } from './collection-errors.ts'
 

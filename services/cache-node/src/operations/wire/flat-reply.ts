@@ -3,7 +3,7 @@
  * it counts against the same memory limits, and no other node creates an object for each of its elements. It always
  * fits into one message between nodes, because the size of a value bounds it for a collection, and the memory for a script.
  */
-import { FrameWriter } from '@ringhold/sdk/protocol'
+import { FrameWriter } from '@ringhold/sdk/internal/protocol'
 import { CommandError } from './errors.ts'
 import { Encoded, encode, nullArray, type Protocol, Raw, type Reply, replyBytesMaxOf } from './reply.ts'
 

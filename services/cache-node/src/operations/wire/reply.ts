@@ -1,5 +1,5 @@
 /** Replies as plain values, and their encoding in RESP2 and RESP3. */
-import type { FrameWriter } from '@ringhold/sdk/protocol'
+import type { FrameWriter } from '@ringhold/sdk/internal/protocol'
 import { copy } from './copy.ts'
 import { formatDouble } from './double.ts'
 import { CommandError } from './errors.ts'

@@ -5,7 +5,7 @@
  *
  * The source is left out unless the coordinator has reported that it lacks the script.
  */
-import type { FrameWriter } from '@ringhold/sdk/protocol'
+import type { FrameWriter } from '@ringhold/sdk/internal/protocol'
 import { CommandError, notAnInteger } from './errors.ts'
 import { latin1Of, type Request } from './request.ts'
 

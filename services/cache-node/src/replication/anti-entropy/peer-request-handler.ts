@@ -4,7 +4,7 @@
  * This node refuses to compare the digests of ring tokens that it does not own. Without that rule, two nodes with
  * different rings could both drop the same entries. Each node would rely on the other node's copy.
  */
-import { FrameWriter, RingholdError } from '@ringhold/sdk/protocol'
+import { FrameWriter, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { EntryView, type KeyLocation } from '../../store/store.ts'
 import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'

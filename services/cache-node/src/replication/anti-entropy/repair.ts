@@ -14,7 +14,7 @@
  * A brief digest mismatch causes no data transfer. A permanent mismatch does not cause the token's keys to be listed
  * repeatedly.
  */
-import type { View } from '@ringhold/sdk/membership'
+import type { View } from '@ringhold/sdk/internal/membership'
 import type { Ring } from '@ringhold/sdk/ring'
 import type { BackgroundWork } from '../background-work.ts'
 import type { Completeness } from '../completeness.ts'

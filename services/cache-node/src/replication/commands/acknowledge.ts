@@ -1,5 +1,5 @@
 /** The checks before a coordinator acknowledges a write, or the retry of a write, that has waited for replicas. */
-import { RingholdError, violated } from '@ringhold/sdk/protocol'
+import { RingholdError, violated } from '@ringhold/sdk/internal/protocol'
 import type { ReplicationContext } from '../context.ts'
 import type { Permits } from '../hedging/permits.ts'
 import type { Readiness } from '../ownership/decide.ts'

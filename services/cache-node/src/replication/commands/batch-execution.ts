@@ -14,7 +14,7 @@ import {
   writeError,
   writeHitHead,
   writeOutcome,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import { logIfExecutedLong } from '../../observability/command-timer.ts'
 import type { Sender } from '../../observability/slow-log.ts'
 import { nowhere } from '../../store/store.ts'

@@ -9,7 +9,7 @@ import {
   type Outcome,
   type RingholdError,
   violated,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import { CommandTimer } from '../../observability/command-timer.ts'
 
 /** A command's outcome, and the name of the node that executed it. */

@@ -2,7 +2,7 @@
  * The increment of a counter, for all ports: Ringhold's own `increment`, and Redis' `INCRBY` and `HINCRBY`. A counter is
  * a signed 64-bit integer that is stored as decimal text, which any client can read as JSON.
  */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 
 /** The content type of a new counter. */
 export const counterType = 'application/json'

@@ -2,7 +2,7 @@
  * Read-modify-write commands: increment, touch, get-and-touch and take. Each derives a write and a reply from the key's
  * current entry. For operations, see operation.ts.
  */
-import { type Outcome, RingholdError, staleMsOf, type Version, withStalePeriod } from '@ringhold/sdk/protocol'
+import { type Outcome, RingholdError, staleMsOf, type Version, withStalePeriod } from '@ringhold/sdk/internal/protocol'
 import { freshOf } from '../../store/content-types.ts'
 import type { Entry } from '../../store/store.ts'
 import { ttlMsLeft } from '../hit-sink.ts'

@@ -10,7 +10,7 @@
  * A hot value alternates between two buffers. A draft that ends leaves its buffer to the next one, whose patch brings it
  * up to date for the draft after that.
  */
-import { assert, type Version, violated } from '@ringhold/sdk/protocol'
+import { assert, type Version, violated } from '@ringhold/sdk/internal/protocol'
 import type { Entry, WriteResult } from '../../store/store.ts'
 import { notedBytesMin, type ValueNote } from '../../store/value-notes.ts'
 import type { ReplicationContext } from '../context.ts'

@@ -12,7 +12,7 @@
  * They come from routing.ts, once they are first in the client's queue for their key. The writes that are queued
  * behind such a write travel along with it, because a hot key's queue would otherwise never drain.
  */
-import { FrameReader, FrameWriter, RingholdError, readAnswer, type Version } from '@ringhold/sdk/protocol'
+import { FrameReader, FrameWriter, RingholdError, readAnswer, type Version } from '@ringhold/sdk/internal/protocol'
 import type { ReplicationContext } from '../context.ts'
 import type { HedgedForwards } from '../hedging/hedged-forwards.ts'
 import type { NodeCommand } from '../node-command.ts'

@@ -15,7 +15,7 @@
  * changes nothing has no record, and only its reply waits (held-replies.ts).
  */
 
-import { needsOnlyEntry } from '@ringhold/sdk/protocol'
+import { needsOnlyEntry } from '@ringhold/sdk/internal/protocol'
 import { type Entry, nowhere } from '../../store/store.ts'
 import { reduced } from '../counts.ts'
 import type { NodeCommand } from '../node-command.ts'

@@ -11,7 +11,7 @@
  *
  * Meanwhile the command counts as an unapplied write of its client, so the client's reads and retries wait too.
  */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { reduced } from '../counts.ts'
 import type { DedupTable } from '../dedup/dedup-table.ts'
 import type { NodeCommand } from '../node-command.ts'

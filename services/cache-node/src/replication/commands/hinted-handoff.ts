@@ -6,7 +6,7 @@
  * key, so that the replica can deduplicate a retry. Hints are limited in size and age; anti-entropy repair covers the
  * ones that are dropped. Once the replica has confirmed a value, the hints for its other missed patches become receipts.
  */
-import type { Outcome, Version } from '@ringhold/sdk/protocol'
+import type { Outcome, Version } from '@ringhold/sdk/internal/protocol'
 import type { Change, KeyLocation } from '../../store/store.ts'
 import type { Repair } from '../anti-entropy/repair.ts'
 import type { ReplicationContext } from '../context.ts'

@@ -1,5 +1,5 @@
 /** The state of one in-flight write, and the check of its condition. */
-import type { Condition, HandedOver, Outcome, RingholdError, Version } from '@ringhold/sdk/protocol'
+import type { Condition, HandedOver, Outcome, RingholdError, Version } from '@ringhold/sdk/internal/protocol'
 import { type Change, EntryView, KeyView, nowhere } from '../../store/store.ts'
 import type { IdempotencyKey } from '../dedup/dedup-table.ts'
 import type { NodeCommand } from '../node-command.ts'

@@ -2,7 +2,7 @@
  * The large values on which a coordinator's operations run. Each lies in a borrowed buffer, into which only the parts
  * that the operation needs are copied from the store. A write then applies its patch to that buffer (draft.ts).
  */
-import { assert, type WriterMemory } from '@ringhold/sdk/protocol'
+import { assert, type WriterMemory } from '@ringhold/sdk/internal/protocol'
 import type { KeyLocation } from '../../store/store.ts'
 import { notedBytesMin, type ValueIndex, ValueNote } from '../../store/value-notes.ts'
 import type { ReplicationContext } from '../context.ts'

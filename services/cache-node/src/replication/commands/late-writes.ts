@@ -2,7 +2,7 @@
  * The coordinator's half of the rule for late writes (see resp/execution/presence.ts). It tells whether a write is late,
  * and whether the value of its key has changed since the write's client was last seen connected.
  */
-import type { Outcome, Version } from '@ringhold/sdk/protocol'
+import type { Outcome, Version } from '@ringhold/sdk/internal/protocol'
 import type { ReplicationContext } from '../context.ts'
 import type { NodeCommand } from '../node-command.ts'
 

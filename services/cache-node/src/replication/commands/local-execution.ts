@@ -15,7 +15,7 @@ import {
   RingholdError,
   tagsIn,
   ttlMsMax,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { LeaseResult, Leases } from '../../leases/leases.ts'
 import { CacheReads } from '../../observability/cache-reads.ts'
 import type { AbsenceReason } from '../../store/store.ts'

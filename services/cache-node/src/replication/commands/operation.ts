@@ -10,7 +10,7 @@
  * An operation travels as a `get` command if it only reads, and otherwise as a `set` command. Its reply comes back as the
  * value of a hit.
  */
-import type { MissReason, Outcome, RingholdError, Version } from '@ringhold/sdk/protocol'
+import type { MissReason, Outcome, RingholdError, Version } from '@ringhold/sdk/internal/protocol'
 import type { LargeCollections } from '../../observability/large-collections.ts'
 import { absenceOf, freshOf } from '../../store/content-types.ts'
 import { EntryHead } from '../../store/entry-head.ts'

@@ -16,7 +16,7 @@
  * misses. The next records of their ring tokens report the gap (dedup/gaps.ts).
  */
 
-import { FrameWriter, keyBatchBytesMax, type WriterMemory } from '@ringhold/sdk/protocol'
+import { FrameWriter, keyBatchBytesMax, type WriterMemory } from '@ringhold/sdk/internal/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { keysAheadMax } from '../../store/prefetcher.ts'
 import { type Change, nowhere, valueLengthOf } from '../../store/store.ts'

@@ -2,7 +2,7 @@
  * The replica's side of a draft (draft.ts): applies a patch to a stored value. The value must have the version and the
  * checksum that the patch names, because two coordinators can give one version to different values.
  */
-import type { Limits } from '@ringhold/sdk/protocol'
+import type { Limits } from '@ringhold/sdk/internal/protocol'
 import { EntryHead } from '../../store/entry-head.ts'
 import { copyBytes } from '../../store/memory/copy-bytes.ts'
 import type { EntryView, KeyView, WriteResult } from '../../store/store.ts'

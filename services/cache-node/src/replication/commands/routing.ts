@@ -17,7 +17,13 @@
  * reserved version of that attempt, so it takes effect at most once. Some such writes can run again only if
  * that attempt's receiver has crashed (in-doubt.ts), so this file checks that before it reports an unknown outcome.
  */
-import { type ErrorCode, type Outcome, RingholdError, type Version, withUnknownOutcome } from '@ringhold/sdk/protocol'
+import {
+  type ErrorCode,
+  type Outcome,
+  RingholdError,
+  type Version,
+  withUnknownOutcome,
+} from '@ringhold/sdk/internal/protocol'
 import { nowhere } from '../../store/store.ts'
 import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'

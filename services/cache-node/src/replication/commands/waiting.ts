@@ -4,7 +4,7 @@
  * and each has a deadline.
  */
 
-import { type ErrorCode, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import { type ErrorCode, RingholdError, type Version } from '@ringhold/sdk/internal/protocol'
 import type { ReplicationContext } from '../context.ts'
 import { reduced } from '../counts.ts'
 import type { NodeCommand } from '../node-command.ts'

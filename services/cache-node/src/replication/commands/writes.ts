@@ -19,7 +19,7 @@ import {
   type Version,
   withStalePeriod,
   withUnknownOutcome,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import type { Leases } from '../../leases/leases.ts'
 import { absenceOf, freshOf } from '../../store/content-types.ts'
 import type { Change, Entry, EntryView, KeyLocation, WriteRefusal, WriteResult } from '../../store/store.ts'

@@ -6,7 +6,7 @@
  * coverage, because their replies include their deduplication entries. Coverage is therefore lost only if all owners
  * stop before any has handed those over, or if the node has missed a write (gaps.ts).
  */
-import type { Version } from '@ringhold/sdk/protocol'
+import type { Version } from '@ringhold/sdk/internal/protocol'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
 import type { Ownership } from '../ownership/ownership.ts'

@@ -12,7 +12,7 @@
  * coordinator and the replicas each record a write. When ring tokens change owner, their outcomes and all sequence
  * watermarks are passed to the new coordinator.
  */
-import type { Outcome, Version } from '@ringhold/sdk/protocol'
+import type { Outcome, Version } from '@ringhold/sdk/internal/protocol'
 import type { RetainedAccount } from '../retained-account.ts'
 import type { ReplicationSettings } from '../settings.ts'
 import type { TokenSet } from '../token-set.ts'

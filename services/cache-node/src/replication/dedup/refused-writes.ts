@@ -3,7 +3,7 @@
  * writes in flight may have built on such a write (commands/group-commit.ts). It has taken effect if the store accepts
  * one of them, and its retry may run only if the store refuses them all. Until then its entry stays in flight.
  */
-import type { Version } from '@ringhold/sdk/protocol'
+import type { Version } from '@ringhold/sdk/internal/protocol'
 import type { Applied, Write } from '../commands/in-flight-write.ts'
 import type { DedupTable } from './dedup-table.ts'
 import type { Gaps } from './gaps.ts'

@@ -5,7 +5,7 @@
  * There can be hundreds of thousands of short replies, such as those of counters, so they are kept in blocks of
  * off-heap typed arrays.
  */
-import type { Outcome, Version } from '@ringhold/sdk/protocol'
+import type { Outcome, Version } from '@ringhold/sdk/internal/protocol'
 import type { RetainedAccount } from '../retained-account.ts'
 
 /** The content type that is used when a Redis reply is carried as the value of a cache hit. */

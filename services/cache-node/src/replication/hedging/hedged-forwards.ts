@@ -5,7 +5,7 @@
  *
  * The reads of SDK clients are not hedged, because a replica may lack a write that the same client has just made.
  */
-import { HedgeBudget } from '@ringhold/sdk/protocol'
+import { HedgeBudget } from '@ringhold/sdk/internal/protocol'
 import { type CommandResult, isDeclined } from '../commands/command-result.ts'
 import type { Counters } from '../commands/local-execution.ts'
 import type { PendingCommand, WaitingCommands } from '../commands/waiting.ts'

@@ -2,7 +2,7 @@
  * Broadcasts cache and tag invalidations to the members, and retries until each member has acknowledged them or has
  * been declared dead.
  */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { ReplicationContext } from '../context.ts'
 import type { PeerStates } from '../peer-states.ts'
 import type { PeerRpc } from '../rpc.ts'

@@ -13,7 +13,7 @@
  *
  * A full tag log may drop a missed invalidation early. A version floor then replaces it (store/version-floors.ts).
  */
-import { RingholdError, type Version } from '@ringhold/sdk/protocol'
+import { RingholdError, type Version } from '@ringhold/sdk/internal/protocol'
 import type { Leases } from '../../leases/leases.ts'
 import { nodeIdsMax } from '../../store/hybrid-clock.ts'
 import type { Watches } from '../../watches/watches.ts'

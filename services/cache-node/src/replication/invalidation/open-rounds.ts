@@ -5,7 +5,7 @@
  * can inherit a matching entry with a higher version, from a node that received the first phase later. An increment or
  * touch of that entry would give it a version above the second phase's version, so the entry would survive.
  */
-import type { Version } from '@ringhold/sdk/protocol'
+import type { Version } from '@ringhold/sdk/internal/protocol'
 import { nodeIdsMax } from '../../store/hybrid-clock.ts'
 import type { Entry } from '../../store/store.ts'
 import { someTagHash } from '../../store/tag-log.ts'

@@ -5,7 +5,7 @@
  * A ring token leaves the stream as soon as the follower may have missed one of its changes. Each reply to the follower
  * lists the tokens that remain.
  */
-import { FrameWriter, type Version } from '@ringhold/sdk/protocol'
+import { FrameWriter, type Version } from '@ringhold/sdk/internal/protocol'
 import type { Write } from '../commands/in-flight-write.ts'
 import type { RecordMemory } from '../commands/replica-logs.ts'
 import type { Completeness } from '../completeness.ts'

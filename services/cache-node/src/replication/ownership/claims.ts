@@ -30,7 +30,7 @@
  * A node that was suspected or paused claims its tokens again. Only the other owners can have taken the tokens over in
  * the meantime, so only those owners must reply. If the node may have been declared dead, all peers must reply.
  */
-import { isGone } from '@ringhold/sdk/membership'
+import { isGone } from '@ringhold/sdk/internal/membership'
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { BackgroundWork } from '../background-work.ts'
 import type { Completeness } from '../completeness.ts'

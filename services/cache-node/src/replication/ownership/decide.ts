@@ -12,7 +12,7 @@
  * itself, and fails over if it cannot reach it either. A command that a peer forwards for the same reason has the
  * origin 'failover'. No other command is forwarded twice, so rings that disagree cause a rejection but never a loop.
  */
-import type { ErrorCode } from '@ringhold/sdk/protocol'
+import type { ErrorCode } from '@ringhold/sdk/internal/protocol'
 import type { TokenState } from './ownership.ts'
 
 /**

@@ -11,7 +11,7 @@
  * coordinator therefore sees all writes.
  */
 
-import { violated } from '@ringhold/sdk/protocol'
+import { violated } from '@ringhold/sdk/internal/protocol'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'

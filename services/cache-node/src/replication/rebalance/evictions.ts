@@ -10,8 +10,8 @@
  * After the sync, former owners are still notified of writes with a TTL or tags, until they have no strays.
  * Expiry and invalidation leave no tombstone, so a later owner could not tell that the stray was overwritten.
  */
-import type { View } from '@ringhold/sdk/membership'
-import type { Version } from '@ringhold/sdk/protocol'
+import type { View } from '@ringhold/sdk/internal/membership'
+import type { Version } from '@ringhold/sdk/internal/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
 import type { Change, KeyLocation } from '../../store/store.ts'
 import type { Watches } from '../../watches/watches.ts'

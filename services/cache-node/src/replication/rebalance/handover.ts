@@ -6,8 +6,8 @@
  *      - A peer requests a page of entries that it has not requested before.
  *      - A successor reports that it is receiving entries, which may come from other nodes.
  */
-import type { View } from '@ringhold/sdk/membership'
-import { isOnRing } from '@ringhold/sdk/protocol'
+import type { View } from '@ringhold/sdk/internal/membership'
+import { isOnRing } from '@ringhold/sdk/internal/protocol'
 import type { ReplicationContext } from '../context.ts'
 import type { PeerRequest } from '../wire/messages.ts'
 

@@ -9,7 +9,7 @@
  * A handover that ends early is not reported if a remaining owner has the entries, because repair restores the copies.
  * A crash also begins a series of leaves, because it leaves last copies behind, but only leaving members are reported.
  */
-import { isGone, type View } from '@ringhold/sdk/membership'
+import { isGone, type View } from '@ringhold/sdk/internal/membership'
 import type { Ring } from '@ringhold/sdk/ring'
 import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'

@@ -10,7 +10,7 @@
  * is replaced by a peer with the same digest, or else by all other peers, including those whose reply the claim did not
  * wait for. The token counts as synced once those peers have been pulled from.
  */
-import type { Version } from '@ringhold/sdk/protocol'
+import type { Version } from '@ringhold/sdk/internal/protocol'
 import type { KeyLocation } from '../../store/store.ts'
 import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'

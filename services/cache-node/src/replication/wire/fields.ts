@@ -13,7 +13,7 @@ import {
   readAnswer,
   type Version,
   writeOutcome,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { type DedupEntry, type IdempotencyKey, outcomeTypes } from '../dedup/dedup-table.ts'
 import { TokenSet } from '../token-set.ts'

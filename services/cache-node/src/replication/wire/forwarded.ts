@@ -14,7 +14,7 @@ import {
   readCommand,
   type Sending,
   writeCommand,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import { NodeCommand } from '../node-command.ts'
 import { messageBytesMax, programFrame } from './layout.ts'
 

@@ -14,7 +14,7 @@ import {
   RingholdError,
   readAnswer,
   type Version,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import { BlockAllocator } from '../block-allocator.ts'
 import { NodeCommand } from '../node-command.ts'
 import { FieldReader } from './fields.ts'

@@ -1,5 +1,5 @@
 /** Encodes peer requests and replies into one buffer, so that they can be sent with a single socket write. */
-import { FrameWriter, type WriterMemory, writeError, writeOutcome } from '@ringhold/sdk/protocol'
+import { FrameWriter, type WriterMemory, writeError, writeOutcome } from '@ringhold/sdk/internal/protocol'
 import { halved } from '../dedup/dedup-table.ts'
 import { NodeCommand } from '../node-command.ts'
 import type { TokenSet } from '../token-set.ts'

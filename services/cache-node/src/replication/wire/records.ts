@@ -12,7 +12,7 @@ import {
   type Version,
   valueIn,
   writeTags,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import { copyBytes } from '../../store/memory/copy-bytes.ts'
 import { type Entry, EntryView, type KeyRange, KeyView, rangeOf, valueLengthOf } from '../../store/store.ts'
 import type { IdempotencyKey } from '../dedup/dedup-table.ts'

@@ -1,5 +1,5 @@
 /** Redis' numbered databases, which are caches, and the commands that work on a whole cache across the fleet. */
-import { checkCacheName } from '@ringhold/sdk/protocol'
+import { checkCacheName } from '@ringhold/sdk/internal/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { cursorOf } from '../../operations/types/collections.ts'
 import { CommandError, notAnInteger, syntaxError } from '../../operations/wire/errors.ts'

@@ -6,7 +6,7 @@
  */
 
 import { randomInt } from 'node:crypto'
-import { longKeyBytesMax } from '@ringhold/sdk/protocol'
+import { longKeyBytesMax } from '@ringhold/sdk/internal/protocol'
 import { Expire, expireUnits } from '../../operations/types/expiry.ts'
 import { CommandError } from '../../operations/wire/errors.ts'
 import { type IntegerArray, integerArray } from '../../operations/wire/integer-array.ts'

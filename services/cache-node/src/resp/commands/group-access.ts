@@ -2,7 +2,7 @@
  * Reads and writes members of groups for the commands that the client's node composes, such as a `RENAME` across entries.
  * operations/groups/group-operations.ts is the coordinator's half.
  */
-import type { Hit, Outcome } from '@ringhold/sdk/protocol'
+import type { Hit, Outcome } from '@ringhold/sdk/internal/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
 import { typeNumberOf } from '../../operations/groups/stored-group.ts'
 import { hitIn } from '../../operations/types/hit-frame.ts'

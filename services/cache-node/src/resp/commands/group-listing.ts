@@ -1,6 +1,6 @@
 /** Lists and counts the Redis keys of a cache that has groups, for `SCAN`, `KEYS` and `DBSIZE`. */
 import { setImmediate as nextIteration } from 'node:timers/promises'
-import { hashItemEnd, hashItemHeadBytes, highestLimits } from '@ringhold/sdk/protocol'
+import { hashItemEnd, hashItemHeadBytes, highestLimits } from '@ringhold/sdk/internal/protocol'
 import { sliceMs } from '../../net/time-slice.ts'
 import { hashTagOf } from '../../operations/groups/hash-tag.ts'
 import type { Reply } from '../../operations/wire/reply.ts'

@@ -1,5 +1,5 @@
 /** Selects the keys of one type for `SCAN … TYPE`. It runs `TYPE` at each key's coordinator, so no value is fetched. */
-import type { Hit } from '@ringhold/sdk/protocol'
+import type { Hit } from '@ringhold/sdk/internal/protocol'
 import { decodeResult, encodeProgram } from '../../operations/wire/program.ts'
 import { type Raw, status } from '../../operations/wire/reply.ts'
 import { Request } from '../../operations/wire/request.ts'

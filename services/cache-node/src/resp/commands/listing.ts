@@ -1,6 +1,6 @@
 /** Collects the keys for the reply of `KEYS` or `SCAN`. */
 import { setImmediate as nextIteration } from 'node:timers/promises'
-import { defaultLimits } from '@ringhold/sdk/protocol'
+import { defaultLimits } from '@ringhold/sdk/internal/protocol'
 import { sliceMs } from '../../net/time-slice.ts'
 import { arrayOf, framingBytes, Replies } from '../../operations/wire/reply.ts'
 import { latin1Of } from '../../operations/wire/request.ts'

@@ -1,5 +1,5 @@
 /** `MEMORY USAGE`, which reports the size of an entry without reading its value. */
-import { longKeyBytesMax, RingholdError } from '@ringhold/sdk/protocol'
+import { longKeyBytesMax, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { usageOperation } from '../../operations/types/entry-operations.ts'
 import { syntaxError } from '../../operations/wire/errors.ts'
 import { Operating } from '../execution/operating.ts'

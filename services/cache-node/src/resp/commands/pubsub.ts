@@ -1,6 +1,6 @@
 /** The commands of publish and subscribe. Channels span the fleet, and ignore the selected database. */
 import { setImmediate as nextIteration } from 'node:timers/promises'
-import { channelBytesMax } from '@ringhold/sdk/protocol'
+import { channelBytesMax } from '@ringhold/sdk/internal/protocol'
 import { CommandError } from '../../operations/wire/errors.ts'
 import { publicationOf } from '../../operations/wire/publication.ts'
 import { arrayOf } from '../../operations/wire/reply.ts'

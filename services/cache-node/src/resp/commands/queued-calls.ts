@@ -4,7 +4,7 @@
  *
  *      u32 index in `#commands` · u32 index in `#databases` · the request, unless it is in `#unpacked`
  */
-import { FrameWriter } from '@ringhold/sdk/protocol'
+import { FrameWriter } from '@ringhold/sdk/internal/protocol'
 import { type IntegerArray, pushed } from '../../operations/wire/integer-array.ts'
 import { readRequest, writeRequest } from '../../operations/wire/program.ts'
 import { largeRequestBytes, type Request } from '../../operations/wire/request.ts'

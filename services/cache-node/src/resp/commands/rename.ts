@@ -11,7 +11,14 @@
  * what it has replaced, which may be the copy of the rename that has won. A destination that keeps changing is in the
  * end overwritten, and that copy stays even if the source is gone.
  */
-import { type Condition, freshOf, type Hit, type Miss, type Outcome, type Version } from '@ringhold/sdk/protocol'
+import {
+  type Condition,
+  freshOf,
+  type Hit,
+  type Miss,
+  type Outcome,
+  type Version,
+} from '@ringhold/sdk/internal/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
 import { hitIn } from '../../operations/types/hit-frame.ts'
 import { CommandError, noSuchKey } from '../../operations/wire/errors.ts'

@@ -1,5 +1,5 @@
 /** `EVAL` and `SCRIPT` on the client's node, which finds the script and its key. The key's coordinator runs it. */
-import { longKeyBytesMax, RingholdError } from '@ringhold/sdk/protocol'
+import { longKeyBytesMax, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { hashTagOf, hasTag } from '../../operations/groups/hash-tag.ts'
 import { costs } from '../../operations/lua/costs.ts'
 import { scriptWorkMax, tooMuchWork } from '../../operations/lua/limits.ts'

@@ -3,7 +3,13 @@
  * merges each set into the result. Like `MGET`, these commands are atomic for each key, but not as a whole.
  */
 import { setImmediate as nextIteration } from 'node:timers/promises'
-import { freshOf, type Hit, hashItemEnd, hashItemHeadBytes as headBytes, type Miss } from '@ringhold/sdk/protocol'
+import {
+  freshOf,
+  type Hit,
+  hashItemEnd,
+  hashItemHeadBytes as headBytes,
+  type Miss,
+} from '@ringhold/sdk/internal/protocol'
 import { valueBytesMaxOf } from '../../config/caches.ts'
 import { sliceMs } from '../../net/time-slice.ts'
 import { merged, setIn } from '../../operations/types/set-algebra.ts'

@@ -3,7 +3,7 @@
  * (replication/commands/routing.ts), and this file retries scans and flushes.
  */
 import { setTimeout as pause } from 'node:timers/promises'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { defaultReplicationSettings } from '../../replication/settings.ts'
 import type { Backend } from './backend.ts'
 import type { Step } from './steps.ts'

@@ -1,5 +1,5 @@
 /** A promise API for Ringhold's own commands, for Redis commands such as `RENAME` that are made of several. */
-import type { Outcome } from '@ringhold/sdk/protocol'
+import type { Outcome } from '@ringhold/sdk/internal/protocol'
 import type { NodeCommand } from '../../replication/node-command.ts'
 import type { Caller } from './backend.ts'
 import { GuardedStep } from './key-steps.ts'

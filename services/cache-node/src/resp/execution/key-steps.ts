@@ -8,7 +8,7 @@ import {
   type Outcome,
   RingholdError,
   type Version,
-} from '@ringhold/sdk/protocol'
+} from '@ringhold/sdk/internal/protocol'
 import { CommandError, wrongType } from '../../operations/wire/errors.ts'
 import type { KeyArguments, ProgramSection, ScriptMessage, Unexecuted } from '../../operations/wire/program.ts'
 import { noReply, ok, type Protocol, type Reply } from '../../operations/wire/reply.ts'

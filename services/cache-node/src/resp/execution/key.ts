@@ -9,7 +9,7 @@
  * Text that looks like an escaped key is escaped too, so that two Redis keys never share an entry.
  */
 import { createHash, hash } from 'node:crypto'
-import { defaultLimits, digestChars, isUtf8, shortenedStartOf } from '@ringhold/sdk/protocol'
+import { defaultLimits, digestChars, isUtf8, shortenedStartOf } from '@ringhold/sdk/internal/protocol'
 import { latin1Of } from '../../operations/wire/request.ts'
 import { NodeCommand } from '../../replication/node-command.ts'
 

@@ -1,5 +1,5 @@
 /** A connection's replies on their way to the socket. The store copies the value of a hit straight into this buffer. */
-import { collectionTypeOf, FrameWriter } from '@ringhold/sdk/protocol'
+import { collectionTypeOf, FrameWriter } from '@ringhold/sdk/internal/protocol'
 import { allowanceBytes, type Balance } from '../../memory/account.ts'
 import type { OutputBuffers } from '../../memory/accounts.ts'
 import type { Transport } from '../../net/client-reader.ts'

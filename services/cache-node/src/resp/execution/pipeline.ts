@@ -11,7 +11,7 @@
  *
  * Keys are told apart by their ring token. Keys that share a token wait for each other, which is harmless.
  */
-import { type Hit, type Miss, violated } from '@ringhold/sdk/protocol'
+import { type Hit, type Miss, violated } from '@ringhold/sdk/internal/protocol'
 import { allowanceBytes } from '../../memory/account.ts'
 import { noReply, Raw, type Reply, replyBytesMaxOf } from '../../operations/wire/reply.ts'
 import { answerBytesMax } from '../../replication/commands/batch-execution.ts'

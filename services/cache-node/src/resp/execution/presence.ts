@@ -11,7 +11,7 @@
  *
  * An overtaken write that has run does not count as its client's own, so the client's next write is overtaken too.
  */
-import type { Version } from '@ringhold/sdk/protocol'
+import type { Version } from '@ringhold/sdk/internal/protocol'
 import type { Stalls } from '../../observability/stalls.ts'
 import { type Guard, lateAfterMs } from '../../replication/commands/late-writes.ts'
 import type { Backend } from './backend.ts'

@@ -1,6 +1,6 @@
 /** Publishes a connection's messages in the order of its commands, each after the writes that precede it. */
 import { setImmediate as nextIteration, setTimeout as pause } from 'node:timers/promises'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { CommandError } from '../../operations/wire/errors.ts'
 import { workPerSlice } from '../../pubsub/broker.ts'
 import type { Publication } from '../../pubsub/message.ts'

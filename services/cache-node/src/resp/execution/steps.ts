@@ -3,7 +3,7 @@
  * command with several keys, and `EXEC`, are a sequence of steps.
  */
 
-import { type Hit, type Miss, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import { type Hit, type Miss, RingholdError, type Version } from '@ringhold/sdk/internal/protocol'
 import type { ClientRecord } from '../../observability/client-list.ts'
 import { CommandError, commandErrorOf } from '../../operations/wire/errors.ts'
 import { arrayOf, noReply, type Reply } from '../../operations/wire/reply.ts'

@@ -10,7 +10,7 @@
  * Input that arrives faster than it is parsed waits in a backlog of small blocks. The buffer therefore holds little more
  * than one request, and one call parses little more than one block.
  */
-import { highestLimits } from '@ringhold/sdk/protocol'
+import { highestLimits } from '@ringhold/sdk/internal/protocol'
 import { oversizedWrite } from '../../operations/wire/errors.ts'
 import { largeRequestBytes, latin1Of, memoryOf, Request } from '../../operations/wire/request.ts'
 import { allocateManual, free, leaveToCollector } from '../../runtime/tuning/free.ts'

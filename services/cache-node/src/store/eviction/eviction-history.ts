@@ -7,7 +7,7 @@
  * Age is measured in evictions, in units of about a sixteenth of the stored entries. A full set overwrites its oldest
  * record. False positives occur for about 8 in a million unknown keys, and are harmless because both uses are hints.
  */
-import type { MissReason } from '@ringhold/sdk/protocol'
+import type { MissReason } from '@ringhold/sdk/internal/protocol'
 
 const ways = 8
 const ageBits = 10

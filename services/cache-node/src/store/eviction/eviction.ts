@@ -15,7 +15,7 @@
  *
  * Source: Yang et al., FIFO queues are all you need for cache eviction, 2023.
  */
-import { lockType } from '@ringhold/sdk/protocol'
+import { lockType } from '@ringhold/sdk/internal/protocol'
 import type { CacheState } from '../cache-names.ts'
 import type { StoreEngine } from '../engine.ts'
 import { main, probation, replicas } from '../memory/entry.ts'

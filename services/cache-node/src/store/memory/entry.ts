@@ -15,7 +15,7 @@
  * An entry with slack is padded by up to 1/64 of its size, so that its value can grow and shrink in place.
  * A value may continue at the start of the log's next segment. The header and the key are never split.
  */
-import type { ValueRange } from '@ringhold/sdk/protocol'
+import type { ValueRange } from '@ringhold/sdk/internal/protocol'
 import type { ByteRange } from '@ringhold/sdk/ring'
 import type { DroppedTokens } from '../dropped-tokens.ts'
 import type { Segments } from './segments.ts'

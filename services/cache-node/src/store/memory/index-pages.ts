@@ -3,7 +3,7 @@
  * last page moves into its place. An index that shrinks therefore returns its segments, and only the last one is ever
  * partly used.
  */
-import { assert } from '@ringhold/sdk/protocol'
+import { assert } from '@ringhold/sdk/internal/protocol'
 import type { Segments } from './segments.ts'
 
 /**

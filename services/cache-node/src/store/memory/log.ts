@@ -14,7 +14,7 @@
  * Appending never searches for free space, and the live bytes of every segment are known. A freed entry (×) stays in
  * place until eviction or compaction frees its segment.
  */
-import { assert, violated } from '@ringhold/sdk/protocol'
+import { assert, violated } from '@ringhold/sdk/internal/protocol'
 import type { EntryFields } from './entry.ts'
 import { LogCursor } from './log-cursor.ts'
 import type { SegmentCopier } from './segment-copier.ts'

@@ -21,7 +21,7 @@
  *
  * The reserve above the limit covers points 3 and 4. It is address space that costs no memory until it is used.
  */
-import { assert, selfChecks, violated } from '@ringhold/sdk/protocol'
+import { assert, selfChecks, violated } from '@ringhold/sdk/internal/protocol'
 
 /**
  * The maximum number of bytes wasted at the end of a memory segment. An entry starts in the next segment if its header

@@ -10,7 +10,7 @@
  * Unlinking an entry takes constant time when it is overwritten, deleted, evicted or moved. Expiry is incremental:
  * every call has a budget of entries. Time must not go backwards, and new deadlines must not be in the past.
  */
-import { assert } from '@ringhold/sdk/protocol'
+import { assert } from '@ringhold/sdk/internal/protocol'
 import type { EntryFields } from './entry.ts'
 
 const bucketCount = 4_096
