@@ -1,7 +1,7 @@
 /**
  * Validates membership messages from peers. A valid message is rebuilt field by field, so unknown properties such as
  * `__proto__` are dropped. If any field is invalid, the whole message is rejected and has no effect. Only an
- * unreadable `version` is left out instead, so that a later release can change its format.
+ * unreadable `version` is left out instead, so that its sender gets the explanation of version-floor.ts.
  */
 import { type Member, type Status, statuses } from '@ringhold/sdk/internal/membership'
 import { isErrorCode, isFleetId } from '@ringhold/sdk/internal/protocol'
