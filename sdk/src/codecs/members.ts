@@ -3,7 +3,7 @@
  * program may never read that member. It gets a warning instead.
  */
 import { types } from 'node:util'
-import { isPlain, isReadable, isStream, looksUnread } from './streams.ts'
+import { isPlain, isReadable, isStream } from './streams.ts'
 import { kindOf } from './typed-arrays.ts'
 
 /** Prints a warning once for each kind, like a client's events. */
@@ -50,14 +50,6 @@ export function warnOfJsonLosses(events: ValueWarner, value: unknown, { hasIndex
     const text = `JSON has turned the ${kindOf(member)} in ${placeOf(field)} into an object with numbered fields. Use the typedJson or msgpack codec, or store Array.from(array).`
     return void events.warn(likelyMistake, text, 'typed array in JSON')
   })
-}
-
-/** Warns if a stored value looks like a response or a stream whose content has not been read. */
-export function warnIfUnread(events: ValueWarner, value: unknown): void {
-  if (typeof value !== 'object' || value === null || !looksUnread(value)) return
-  const text =
-    'A response or a stream was stored before it was read, so its content is probably missing. Read it first, as with `await response.json()`, and store the result.'
-  events.warn(likelyMistake, text, 'unread value')
 }
 
 /** A content type does not tell the built-in codecs from an application's own. Every copy of the SDK knows this mark. */

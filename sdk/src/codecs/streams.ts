@@ -20,30 +20,10 @@ export function isStream(value: object): boolean {
   return isNodeStream || !(hasData(value) || isEmptyPage(value))
 }
 
-/**
- * Returns whether an object is a class instance that probably holds an unread reply: a Response of node-fetch, or a
- * model client's stream that has its prompt in a field. It is only a guess, so such a value must not be refused.
- */
-export function looksUnread(value: object): boolean {
-  try {
-    if (isPlain(value)) return false
-    if ('bodyUsed' in value && value.bodyUsed === false) return true
-    return isAsyncIterable(value) && 'controller' in value && value.controller instanceof AbortController
-  } catch {
-    return false
-  }
-}
-
 /** Returns whether a value is a plain object from any realm, or an object without a prototype. */
 export function isPlain(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value)
   return prototype === null || Object.getPrototypeOf(prototype) === null
-}
-
-/** Returns whether the copy that a codec has made of a stream can neither be iterated, nor has data of its own. */
-export function isShell(copy: unknown): boolean {
-  if (typeof copy !== 'object' || copy === null) return !hasData(copy)
-  return !isAsyncIterable(copy) && ('_events' in copy || !hasData(copy))
 }
 
 /** Returns whether an object can be read as a stream, whatever fields it has. A Response can, until its body is used. */
