@@ -157,6 +157,11 @@ export const noOptions: CallOptions = Object.freeze({})
 
 /** The options that accompany `ttlMs` in an object that a program shares between methods. */
 export const stalePeriodNames: readonly string[] = ['staleMs', 'staleIfErrorMs']
+/** The options that all of a cache's basic methods accept, so that a program can share one object between them. */
+export const sharedNames: ReadonlySet<string> = new Set([
+  ...['timeoutMs', 'signal', 'failOpen', 'ack', 'minCopies', 'ifAbsent', 'ifPresent', 'ifVersion'],
+  ...['ttlMs', 'tags', 'contentType', ...stalePeriodNames, 'onProgress'],
+])
 const countNames = new Set(['timeoutMs', 'signal', 'failOpen', 'ttlMs', 'ack', 'initial', 'min', 'max'])
 const builtInLoadDefaults = {
   staleMs: 0,
@@ -185,19 +190,11 @@ export function givenSettings(options: CallOptions, defaults: CallSettings): Cal
   }
 }
 
-/**
- * Returns the settings for one entry of `setMany`. An invalid option on the entry is ignored, and the call's setting
- * applies instead. It does not throw, because earlier SDK versions accept any value here.
- */
+/** Returns the settings for one entry of `setMany`. Both the entry's signal and the call's abort it. */
 export function entrySettingsOf({ timeoutMs, signal, failOpen }: CallOptions, call: CallSettings): CallSettings {
   if (timeoutMs === undefined && signal === undefined && failOpen === undefined) return call
-  const signals = [call.signal, signal].filter((each) => each instanceof AbortSignal)
-  return {
-    timeoutMs: isTimeoutMs(timeoutMs) ? timeoutMs : call.timeoutMs,
-    hasDefaultTimeout: call.hasDefaultTimeout && !isTimeoutMs(timeoutMs),
-    signal: signals.length > 1 ? AbortSignal.any(signals) : signals[0],
-    failOpen: typeof failOpen === 'boolean' ? failOpen : call.failOpen,
-  }
+  const own = givenSettings({ timeoutMs, signal, failOpen }, call)
+  return { ...own, signal: signal && call.signal ? AbortSignal.any([call.signal, signal]) : (signal ?? call.signal) }
 }
 
 /**
@@ -249,15 +246,11 @@ export function loadDefaultsOf(options: LoadDefaults, defaults = builtInLoadDefa
 
 /** Throws RINGHOLD_BAD_OPTION unless the timeout is a positive number of milliseconds, at most one day. */
 export function checkTimeoutMs(timeoutMs: unknown, name = 'timeoutMs'): asserts timeoutMs is number {
-  if (!isTimeoutMs(timeoutMs)) {
+  if (typeof timeoutMs !== 'number' || !(timeoutMs > 0 && timeoutMs <= timeoutMsMax)) {
     throw badOption(
       `\`${name}\` must be a positive number of milliseconds, at most ${timeoutMsMax}, not ${String(timeoutMs)}`,
     )
   }
-}
-
-function isTimeoutMs(timeoutMs: unknown): timeoutMs is number {
-  return typeof timeoutMs === 'number' && timeoutMs > 0 && timeoutMs <= timeoutMsMax
 }
 
 /** Throws RINGHOLD_BAD_OPTION unless `failOpen` is a boolean. This catches strings from environment variables. */
@@ -267,14 +260,15 @@ export function checkFailOpen(failOpen: unknown): asserts failOpen is boolean {
 
 /**
  * Throws RINGHOLD_BAD_OPTION if `options` is not an object, or has a property that is not in `names`. The stale periods
- * are accepted wherever `ttlMs` is.
+ * are accepted wherever `ttlMs` is. A shared option that is undefined counts as not given.
  */
 export function checkNames(options: unknown, names: ReadonlySet<string>, subject: string): void {
   if (typeof options !== 'object' || options === null) {
     throw badOption(`the options of ${subject} must be an object like { ttlMs: 60000 }, not ${String(options)}`)
   }
   for (const name in options) {
-    if (!names.has(name) && !(names.has('ttlMs') && stalePeriodNames.includes(name)))
+    if (names.has(name) || (names.has('ttlMs') && stalePeriodNames.includes(name))) continue
+    if (!sharedNames.has(name) || (options as Record<string, unknown>)[name] !== undefined)
       throw badOption(`unknown option \`${name}\` for ${subject}; valid options are ${[...names].join(', ')}`)
   }
 }

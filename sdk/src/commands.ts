@@ -75,7 +75,7 @@ export interface DeleteOptions extends WriteOptions {
   readonly ifVersion?: Version | readonly Version[] | undefined
   /**
    * The minimum number of nodes that must record the delete. With fewer, the call rejects with RINGHOLD_TOO_FEW_COPIES,
-   * but the key is still deleted. Applies only with `ack: 'all'`. Default: no minimum.
+   * but the key is still deleted. Requires `ack: 'all'`. Default: no minimum.
    */
   readonly minCopies?: number | undefined
 }
@@ -88,7 +88,7 @@ export interface TakeOptions extends WriteOptions {
   readonly ifVersion?: Version | readonly Version[] | undefined
   /**
    * The minimum number of nodes that must record the delete. With fewer, the call rejects with RINGHOLD_TOO_FEW_COPIES.
-   * The key is still deleted, and its value is not returned. Applies only with `ack: 'all'`. Default: no minimum.
+   * The key is still deleted, and its value is not returned. Requires `ack: 'all'`. Default: no minimum.
    */
   readonly minCopies?: number | undefined
 }
@@ -121,7 +121,7 @@ export interface TouchOptions extends WriteOptions {
   readonly ifVersion?: Version | readonly Version[] | undefined
   /**
    * The minimum number of nodes that must store the new TTL. With fewer, the call rejects with RINGHOLD_TOO_FEW_COPIES,
-   * but the new TTL still takes effect. Applies only with `ack: 'all'`. Default: no minimum.
+   * but the new TTL still takes effect. Requires `ack: 'all'`. Default: no minimum.
    */
   readonly minCopies?: number | undefined
 }
@@ -249,7 +249,7 @@ export function deleteCommand(
     key: storedKeyOf(key, limits),
     condition: conditionOf(options),
     ack: ackOf(options),
-    minCopies: usableMinCopiesOf(options),
+    minCopies: minCopiesOf(options),
   }
 }
 
@@ -284,7 +284,7 @@ export function touchCommand<Type extends TouchCommand['type']>(
     cache,
     key: storedKeyOf(key, limits),
     ttlMs,
-    condition: entryConditionOf(options),
+    condition: conditionOf(options),
     ack: ackOf(options),
     ...copiesCheckOf(options),
   }
@@ -295,7 +295,7 @@ export function touchCommand<Type extends TouchCommand['type']>(
  * reports the number of copies in such a reply only on request.
  */
 function copiesCheckOf(options: TakeOptions): { minCopies: number | undefined; reportsCopies: boolean } {
-  const minCopies = usableMinCopiesOf(options)
+  const minCopies = minCopiesOf(options)
   return { minCopies, reportsCopies: minCopies !== undefined }
 }
 
@@ -304,7 +304,7 @@ export function takeCommand({ cache, limits }: Target, key: unknown, options: Ta
     type: 'take',
     cache,
     key: storedKeyOf(key, limits),
-    condition: entryConditionOf(options),
+    condition: conditionOf(options),
     ack: ackOf(options),
     ...copiesCheckOf(options),
   }
@@ -357,26 +357,6 @@ export function minCopiesOf({ minCopies, ack }: SetOptions): number | undefined 
   }
   if (ack === 'one' || ack === 'none') throw badOption(`\`minCopies\` requires \`ack: 'all'\`, but \`ack\` is '${ack}'`)
   return minCopies
-}
-
-/**
- * Returns `minCopies` if it is an integer and `ack` is 'all', and undefined otherwise. An invalid value does not throw,
- * because earlier SDK versions accept any value on a delete or touch.
- */
-function usableMinCopiesOf({ minCopies, ack = 'all' }: DeleteOptions): number | undefined {
-  return ack === 'all' && Number.isInteger(minCopies) ? minCopies : undefined
-}
-
-/**
- * Returns the precondition for a `take` or `touch`. Both commands need an existing entry, so `ifPresent` is redundant
- * and `ifAbsent` never holds. An invalid `ifVersion` matches no entry. It does not throw, because earlier SDK versions
- * accept it.
- */
-function entryConditionOf({ ifAbsent, ifVersion }: SetOptions): Condition | undefined {
-  if (ifAbsent) return { type: 'absent' }
-  if (ifVersion === undefined || ifVersion === null) return undefined
-  const versions = [ifVersion].flat().filter(isVersion)
-  return { type: 'version', versions: versions.length === 0 ? [] : versionsOf(versions) }
 }
 
 function conditionOf({ ifAbsent, ifPresent, ifVersion }: SetOptions): Condition | undefined {

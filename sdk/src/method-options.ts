@@ -2,7 +2,7 @@
  * The options that each of a cache's basic methods uses, and what happens to the others. Programs share one options
  * object between methods, so an option of another method is refused only if the call would delete more than was asked.
  */
-import { noOptions, stalePeriodNames as stalePeriods } from './call-options.ts'
+import { noOptions, sharedNames, stalePeriodNames as stalePeriods } from './call-options.ts'
 import type { Events } from './events.ts'
 import { badOption } from './protocol/bad-option.ts'
 
@@ -11,8 +11,6 @@ const conditions = ['ifAbsent', 'ifPresent', 'ifVersion']
 const write = [...call, 'ack', 'minCopies', ...conditions]
 const attributes = ['ttlMs', 'tags', 'contentType']
 const selections = ['tags', 'contentType', ...conditions]
-/** The names that all of these methods accept. */
-const sharedNames = new Set([...write, ...attributes, ...stalePeriods, 'onProgress'])
 
 interface Rule {
   readonly own: ReadonlySet<string>
@@ -66,11 +64,9 @@ export function checkOptions(
   if (given === noOptions) return
   const { own, surprises, cure } = rules[method]
   const warn = (name: string, text: string) => events.warn('RINGHOLD_OPTION_IGNORED', text, `${method} ${name}`)
-  if (own.has('prefix') && !isOptionsObject(given)) {
-    const text = `\`${method}\` takes an object like { prefix: 'user:' }, and no pattern, list or function`
-    if (method === 'clear' || (typeof given === 'string' && given !== '')) throw badOption(text)
-    if (given) warn('', `${text}, so it selects all keys.`)
-  } else if (typeof given !== 'object' || given === null) {
+  if (own.has('prefix') && !isOptionsObject(given))
+    throw badOption(`\`${method}\` takes an object like { prefix: 'user:' }, and no pattern, list or function`)
+  if (typeof given !== 'object' || given === null) {
     const example = own.has('ttlMs') ? 'ttlMs: 60000' : 'timeoutMs: 500'
     throw badOption(`the options of \`${method}\` must be an object like { ${example} }, not ${String(given)}`)
   }
@@ -80,10 +76,8 @@ export function checkOptions(
       if (name === 'ifVersion' && isUnconditional(options) && isUnconditional({ ...inherited }))
         warn(
           name,
-          `\`${method}\` got \`ifVersion: ${options.ifVersion}\`, which is no condition. After a miss, pass \`ifAbsent: true\`, or use \`update\`.`,
+          `\`${method}\` got \`ifVersion: undefined\`, which is no condition. After a miss, pass \`ifAbsent: true\`, or use \`update\`.`,
         )
-      if (name === 'minCopies' && !own.has('tags') && method !== 'importEntry' && ignoresMinCopies(options))
-        warn(name, `\`${method}\` ignores \`minCopies\`, unless that is an integer and \`ack\` is 'all'.`)
     } else if (!sharedNames.has(name))
       throw badOption(`unknown option \`${name}\` for \`${method}\`; valid options are ${[...own].join(', ')}`)
     else if ((options[name] === undefined || options[name] === false) && !(method === 'clear' && name === 'tags'))
@@ -101,9 +95,5 @@ function isOptionsObject(given: unknown): boolean {
 }
 
 function isUnconditional({ ifVersion, ifAbsent, ifPresent }: Readonly<Record<string, unknown>>): boolean {
-  return (ifVersion === undefined || ifVersion === null) && !ifAbsent && !ifPresent
-}
-
-function ignoresMinCopies({ minCopies, ack = 'all' }: Readonly<Record<string, unknown>>): boolean {
-  return minCopies !== undefined && (ack !== 'all' || !Number.isInteger(minCopies))
+  return ifVersion === undefined && !ifAbsent && !ifPresent
 }

@@ -144,16 +144,55 @@ test('boundary values get the same reply from the coordinator and through other 
 test('take, touch and getAndTouch honour their conditions', async (t) => {
   await client.set('k', 'v')
   const version = await versionOf('k')
-  for (const condition of [{ ifVersion: version - 1 }, { ifVersion: [] }, { ifVersion: 'x' }, { ifAbsent: true }]) {
+  for (const condition of [{ ifVersion: version - 1 }, { ifAbsent: true }]) {
     const options = condition as { ifVersion: number }
     const results = [client.take('k', options), client.touch('k', options), client.getAndTouch('k', options)]
     t.strictSame(await Promise.all(results), [undefined, false, undefined])
   }
   t.equal(await versionOf('k'), version)
+  t.equal(await client.take('absent', { ifPresent: true } as object), undefined)
   t.equal(await client.touch('k', { ifVersion: [1, version] }), true)
   t.equal(await client.getAndTouch('k', { ifVersion: await versionOf('k') }), 'v')
   t.equal(await client.take('k', { ifVersion: await versionOf('k') }), 'v')
   t.equal(await client.has('k'), false)
+})
+
+test('every write rejects an invalid option as `set` does, and changes nothing', async (t) => {
+  await client.set('k', 'v')
+  const version = await versionOf('k')
+  const writes: ((options: object) => Promise<unknown>)[] = [
+    (options) => client.set('k', 'other', options),
+    (options) => client.setMany([['k', 'other', options]]),
+    (options) => client.delete('k', options),
+    (options) => client.deleteMany(['k'], options),
+    (options) => client.take('k', options),
+    (options) => client.touch('k', { ttlMs: 1, ...options }),
+    (options) => client.getAndTouch('k', { ttlMs: 1, ...options }),
+  ]
+  const invalid = {
+    RINGHOLD_BAD_CONDITION: [{ ifVersion: 'x' }, { ifVersion: [] }, { ifVersion: null }, { ifVersion: [version, 'x'] }],
+    RINGHOLD_BAD_OPTION: [
+      ...[{ minCopies: '2' }, { minCopies: 0 }, { minCopies: 2, ack: 'one' }],
+      ...[{ timeoutMs: '500' }, { failOpen: 'true' }, { signal: {} }],
+    ],
+  }
+  for (const write of writes)
+    for (const [code, list] of Object.entries(invalid))
+      for (const options of list) await t.rejects(write(options), { code }, `${write} ${JSON.stringify(options)}`)
+  t.equal(await versionOf('k'), version)
+})
+
+test('an option that is undefined counts as not given, even where the method does not take it', async (t) => {
+  const unset: object = { failOpen: undefined, minCopies: undefined, ack: undefined, tags: undefined }
+  t.equal(await client.refresh('unset', () => 1, unset), 1)
+  t.equal(await client.getOrSet('unset', () => 2, unset), 1)
+  t.match(await client.increment('unset', 1, unset), { value: 2 })
+  t.match(await client.withLock('lock:unset', () => 3, unset), { value: 3 })
+  await t.resolves(client.ping(unset))
+  for (const wrong of [{ failOpen: true }, { ttl: undefined }] as object[]) {
+    await t.rejects(client.refresh('unset', String, wrong), { code: 'RINGHOLD_BAD_OPTION' })
+    await t.rejects(client.withLock('lock:unset', String, wrong), { code: 'RINGHOLD_BAD_OPTION' })
+  }
 })
 
 test('deletes, touches and increments honour a minimum number of copies', async (t) => {
