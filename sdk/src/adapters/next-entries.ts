@@ -1,20 +1,19 @@
 /**
  * Reads and writes the entries of the Next.js handlers, and keeps the recently used ones decoded.
  *
- * An entry is stored in V8's serialization format. Only one that the fleet would refuse is compressed, because handlers
- * before 0.8.0 cannot decode it, and so take it for a miss.
+ * An entry is stored in V8's serialization format. Only one that the fleet would refuse is compressed, because that
+ * costs CPU time on every write and read.
  */
 import { promisify } from 'node:util'
 import { DefaultDeserializer, serialize } from 'node:v8'
 import { brotliCompress, brotliDecompress, constants } from 'node:zlib'
 import type { Cache } from '../cache-type.ts'
-import { type ConditionalRead, readIfChanged } from '../near-cache/conditional-read.ts'
+import { readIfChanged } from '../near-cache/conditional-read.ts'
 import type { ValueOrigin } from '../near-cache/near-cache.ts'
 import type { RingholdError } from '../protocol/errors.ts'
 import { tagsMax } from '../protocol/limits.ts'
 import type { LocalCopies } from './next-copies.ts'
 import { foreverMs, isStorableTag } from './next-tags.ts'
-import { hasCustomGet } from './wrapped.ts'
 
 /** The largest entry that is compressed. A larger one is refused for its size. */
 export const compressibleBytesMax = 33_554_432
@@ -48,8 +47,7 @@ export class FleetEntries<T extends { readonly version?: number | undefined }> {
   async read(key: string, isCounted = true): Promise<T | undefined> {
     const known = this.#copies.get<DecodedEntry<T>>(key)
     try {
-      const direct = hasCustomGet(this.#cache) ? undefined : this.#cache[readIfChanged]?.(key, known?.origin, isCounted)
-      const result = await (direct ?? this.#readWhole(key))
+      const result = await this.#cache[readIfChanged](key, known?.origin, isCounted)
       if (result === 'unchanged') return known?.entry
       if (result === undefined) return void this.#copies.delete(key)
       const { origin, bytes } = result
@@ -93,12 +91,6 @@ export class FleetEntries<T extends { readonly version?: number | undefined }> {
       await cache.delete(key, { failOpen })
       throw error
     }
-  }
-
-  /** Reads from a cache of an earlier SDK version, or from an application's wrapper or mock. */
-  async #readWhole(key: string): Promise<ConditionalRead> {
-    const bytes = await this.#cache.get<Uint8Array>(key, { failOpen })
-    return bytes && { bytes }
   }
 }
 

@@ -13,7 +13,6 @@ import { createHash } from 'node:crypto'
 import type { Cache } from '../cache-type.ts'
 import { callSites } from '../call/deadlocks.ts'
 import { type AdapterStep, invalidateLater } from '../call/late-invalidations.ts'
-import { asOneCall } from '../call/whole-calls.ts'
 import { patientRead } from '../call-options.ts'
 import { uncountedOption } from '../protocol/command.ts'
 import { RingholdError } from '../protocol/errors.ts'
@@ -38,7 +37,7 @@ export interface Creation {
   readonly storedAt: number
   /**
    * The position of the entry's write on the logical clock that orders entries and tag invalidations. Prerendered pages
-   * and entries of SDK 0.1.0 have none.
+   * have none.
    */
   readonly version?: number | undefined
 }
@@ -48,8 +47,8 @@ interface Invalidation {
   readonly stale: number
   readonly expired: number
   /**
-   * The position of the invalidation on the logical clock that orders entries and tag invalidations. SDK 0.1.0 does not
-   * record it.
+   * The position of the invalidation on the logical clock that orders entries and tag invalidations. A stored marker may
+   * lack it.
    */
   readonly version?: number | undefined
 }
@@ -124,8 +123,8 @@ export class TagInvalidations {
     return oneCall(this.#cache, async () => {
       // The markers go first. Otherwise another process could regenerate a deleted page from the old data, and keep it.
       const marked = this.mark(tags, durations)
-      // With a cache of an earlier SDK version, or a frozen `Error`, `close` would refuse a delete that starts later.
-      if (this.#cache[asOneCall] !== undefined && callSites().length > 0) await marked
+      // With a frozen `Error`, `close` would refuse a delete that starts later.
+      if (callSites().length > 0) await marked
       await Promise.all([marked, this.#deleteTagged(tags)])
     })
   }
@@ -145,9 +144,7 @@ export class TagInvalidations {
     for (const tag of tags) this.#marking.set(tag, attempt)
     await attempt
     for (const tag of tags) if (this.#marking.get(tag) === attempt) this.#marking.delete(tag)
-    // A cache of an earlier SDK version, or an application's mock, has no queue.
-    if (this.#cache[invalidateLater] === undefined) this.#step.lost(tags)
-    else this.#cache[invalidateLater](this.#unsentOf(tags), this.#step)
+    this.#cache[invalidateLater](this.#unsentOf(tags), this.#step)
   }
 
   /** Starts reading the markers that a call will probably need, so that they arrive together with its entry. */

@@ -7,6 +7,7 @@ import { KeyvRinghold } from '#sdk/adapters/keyv.js'
 import { sessionStore } from '#sdk/adapters/session.js'
 import { ringholdDriver } from '#sdk/adapters/unstorage.js'
 import { withTtl } from '#sdk/adapters/writes.js'
+import { asOneCall } from '#sdk/call/whole-calls.js'
 import { type Cache, Ringhold, RingholdError } from '#sdk/index.js'
 import root, { test } from '#tap'
 
@@ -18,6 +19,9 @@ root.teardown(async () => {
 })
 const cache = client.cache('small')
 const tooLarge = { code: 'RINGHOLD_VALUE_TOO_LARGE' }
+
+/** Returns a cache that has only the given methods. */
+const fakeCache = (methods: object) => ({ [asOneCall]: (work: () => unknown) => work(), ...methods }) as Cache
 
 const keyv = new KeyvRinghold(cache)
 const bento = new BentoDriver({ cache })
@@ -104,7 +108,7 @@ test('a store for @fastify/session remembers only the most recent 100,000 sessio
     isConditional.push(ifPresent)
     return { stored: false }
   }
-  const store = sessionStore({ get: async () => ({}), set } as unknown as Cache)
+  const store = sessionStore(fakeCache({ getEntry: async () => ({ value: {} }), set }))
   for (let id = 0; id <= 100_000; id++) store.get(String(id), () => undefined)
   await promisify(store.get).call(store, '100000')
   for (const id of ['0', '1']) {
@@ -113,15 +117,13 @@ test('a store for @fastify/session remembers only the most recent 100,000 sessio
   t.strictSame(isConditional, [false, true])
 })
 
-test('a TTL that a node of version 0.1.0 refuses is shortened to ten years', async (t) => {
-  const tenYearsMs = 315_576_000_000
-  const oldNode = async (ttlMs: number) => {
-    if (!(ttlMs <= tenYearsMs)) throw new RingholdError('RINGHOLD_BAD_TTL')
-    return ttlMs
-  }
-  t.equal(await withTtl({} as Cache, 0.2, oldNode), 1)
-  t.equal(await withTtl({} as Cache, Number.POSITIVE_INFINITY, oldNode), tenYearsMs)
-  await t.rejects(withTtl({} as Cache, Number.NaN, oldNode), { code: 'RINGHOLD_BAD_TTL' })
+test('a TTL is rounded up, and one that looks like a timestamp is shortened to ten years', async (t) => {
+  const storedTtlOf = (durationMs: number) =>
+    withTtl(cache, durationMs, (ttlMs) => cache.set('ttl', 1, { ttlMs }).then(() => ttlMs))
+  t.equal(await storedTtlOf(0.2), 1)
+  t.equal(await storedTtlOf(Date.now()), 315_576_000_000)
+  t.equal(await storedTtlOf(Number.POSITIVE_INFINITY), Number.MAX_SAFE_INTEGER)
+  await t.rejects(storedTtlOf(Number.NaN), { code: 'RINGHOLD_BAD_TTL' })
 })
 
 test('compareAndSet replaces a session only in the expected generation', async (t) => {
@@ -137,19 +139,6 @@ test('compareAndSet replaces a session only in the expected generation', async (
   t.match(await cache.getEntry('id'), { value: sessionOf('second'), ttlMs: Number })
 })
 
-test('a session store reads through the `get` and `entries` of a wrapped or mocked cache', async (t) => {
-  const wrapped = client.cache('wrapped')
-  const [get, set] = [wrapped.get.bind(wrapped), wrapped.set.bind(wrapped)]
-  wrapped.get = (key, options) => get(`site:${key}`, options)
-  wrapped.set = (key, value, options) => set(`site:${key}`, value, options)
-  const store = sessionStore(wrapped)
-  const session = { cookie: {}, user: 'Ada' }
-  await promisify(store.set)('id', session)
-  t.strictSame(await promisify(store.get)('id'), session)
-  const mocked = sessionStore(new Map([['id', session]]) as never)
-  t.strictSame(await promisify(mocked.all)(), [{ ...session, id: 'id' }])
-})
-
 test('a session store names the missing option when express-session reads a session', async (t) => {
   const store = sessionStore(cache) as unknown as { createSession(request: object, data: object): object }
   t.throws(() => store.createSession({}, { cookie: {} }), { code: 'RINGHOLD_BAD_OPTION', message: /session\.Store/ })
@@ -161,7 +150,7 @@ test("Keyv's deleteMany hands its remaining keys to the client when it gives up 
     given.push(...[keys].flat())
     throw new RingholdError('RINGHOLD_NO_NODES')
   }
-  const store = new KeyvRinghold({ delete: fail, deleteMany: fail } as never)
+  const store = new KeyvRinghold(fakeCache({ delete: fail, deleteMany: fail }))
   store.namespace = 'app'
   const keys = Array.from({ length: 600 }, (_, at) => `k${at}`)
   await t.rejects(store.deleteMany(keys), { code: 'RINGHOLD_NO_NODES' })
