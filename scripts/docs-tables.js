@@ -24,7 +24,7 @@ function updateTable(page, name, table) {
   if (!marks.test(before)) fail(`docs/${page} is missing the markers <!-- ${name} --> and <!-- /${name} -->`)
   const after = before.replace(marks, (_, open, close) => `${open}${table}${close}`)
   if (before === after) return
-  if (isCheck) fail(`docs/${page} differs from the code: run \`npm run docs\``)
+  if (isCheck) fail(`docs/${page} differs from the code: run \`npm run generate\``)
   writeFileSync(file, after)
 }
 

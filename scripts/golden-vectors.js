@@ -3,8 +3,8 @@
  * Writes sdk/golden/ring-vectors.json, which lists the hash, token and owners of sample keys in several rings. Other
  * implementations of the ring (k6, other languages, later versions) are tested against this file.
  *
- *       npm run golden                    fails if the file exists
- *       npm run golden -- --overwrite     replaces the file
+ *       npm run generate -- golden                fails if the file exists
+ *       npm run generate -- golden --overwrite     replaces the file
  *
  * A changed vector means a changed ring, so nodes of different versions would disagree about which node owns a key.
  */
@@ -73,7 +73,8 @@ const rings = [
 ]
 
 const vectors = {
-  about: 'Each ring lists [hash, token, owners] for each of the keys, in their order. `npm run golden` made this file.',
+  about:
+    'Each ring lists [hash, token, owners] for each of the keys, in their order. `npm run generate -- golden` made this file.',
   keys,
   rings: rings.map((input) => {
     const ring = new Ring(input)

@@ -1,8 +1,8 @@
 /**
  * Writes the files in test/lockfiles, with the newest versions that each project's ranges allow.
  *
- *       npm run lockfiles                         all projects, and the versions of programs such as Node.js
- *       npm run lockfiles -- adapters programs    only the named ones
+ *       npm run generate -- lockfiles                      all projects, and the versions of programs such as Node.js
+ *       npm run generate -- lockfiles adapters programs    only the named ones
  */
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

@@ -17,7 +17,8 @@ const isLocked = process.env.NEWEST_LIBRARIES !== '1'
 
 export function nodeVersion(major) {
   const version = isLocked ? JSON.parse(readFileSync(pinsFile, 'utf8')).node[major] : newestNodeVersion(major)
-  if (version === undefined) throw new Error(`Node.js ${major} has no locked version; run \`npm run lockfiles\``)
+  if (version === undefined)
+    throw new Error(`Node.js ${major} has no locked version; run \`npm run generate -- lockfiles\``)
   return version
 }
 

@@ -1,4 +1,4 @@
-/** Records the SDK's public types (`npm run types`). A test of `npm run lint` compares each build with the record. */
+/** Records the SDK's public types (`npm run generate`). A test of `npm run lint` compares each build with the record. */
 import { writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { recordFile, sdkTypesOf } from '../test/dist/release/sdk-types.js'

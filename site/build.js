@@ -26,7 +26,7 @@ try {
   process.exit(1)
 }
 
-/** Installs the locked versions, unless they are installed. `npm run lockfiles -- site` updates them. */
+/** Installs the locked versions, unless they are installed. `npm run generate -- lockfiles site` updates them. */
 function installTools() {
   const locked = join(root, 'test/lockfiles/site.npm.lock')
   const installed = join(siteFolder, 'node_modules/.site.npm.lock')

@@ -1,5 +1,5 @@
 /**
- * Reduces the number of cases of the slowest tests. `npm test` checks a fifth of them. `npm run test:all`, CI and a run
+ * Reduces the number of cases of the slowest tests. `npm test` checks a fifth of them. `npm test -- --all`, CI and a run
  * of a named folder or file check all.
  */
 const step = process.env.SAMPLED_TESTS === undefined ? 1 : 5

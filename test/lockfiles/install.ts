@@ -47,7 +47,8 @@ export function writeNpmProject(name: NpmProjectName, folder: string): void {
 /** Throws if npm has installed a version that is not locked. `npm ci` would ensure that, but cannot add tarballs. */
 export function checkLocked(name: NpmProjectName, folder: string): void {
   const others = isLocked ? unlockedIn(name, folder) : []
-  if (others.length > 0) throw new Error(`${npmLockfileOf(name)} lacks ${others.join(', ')}; run \`npm run lockfiles\``)
+  if (others.length > 0)
+    throw new Error(`${npmLockfileOf(name)} lacks ${others.join(', ')}; run \`npm run generate -- lockfiles\``)
 }
 
 /** Returns the third-party packages that are installed in a folder, and that the project's lockfile lacks. */

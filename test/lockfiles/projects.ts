@@ -1,5 +1,5 @@
 /**
- * The folders whose dependencies tests install, and their lockfiles in this folder. `npm run lockfiles` writes those.
+ * The folders whose dependencies tests install, and their lockfiles in this folder. `npm run generate -- lockfiles` writes those.
  *
  * A lockfile cannot list the packed Ringhold packages, because their hashes change with every commit. It lists their
  * third-party dependencies as the project's own, so that npm finds them in place when a test adds the tarballs.

@@ -1,4 +1,4 @@
-/** Checks that the packages which tests install are locked. `npm run lockfiles` repairs a lockfile that is outdated. */
+/** Checks that the packages which tests install are locked. `npm run generate -- lockfiles` repairs a lockfile that is outdated. */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { testedNodeVersions } from '#node/runtime/tuning/v8-flags.js'
@@ -17,7 +17,7 @@ import {
   root,
 } from '../lockfiles/projects.ts'
 
-const advice = 'run `npm run lockfiles` if this fails'
+const advice = 'run `npm run generate -- lockfiles` if this fails'
 const npmNames = Object.keys(npmProjects) as NpmProjectName[]
 const pipNames = Object.keys(pipProjects) as PipProjectName[]
 

@@ -8,7 +8,7 @@ test("the SDK's public types are the recorded ones", async (t) => {
   t.equal(
     sdkTypesOf(resolve(import.meta.dirname, '../../..')),
     readFileSync(recordFile, 'utf8'),
-    'if programs written for a released version still compile, record the change with `npm run types`',
+    'if programs written for a released version still compile, record the change with `npm run generate`',
   )
 })
 

@@ -61,7 +61,7 @@ export function typesOf(entries: readonly [specifier: string, file: string][]): 
   }
   // The sort is stable, so overloads keep their order.
   declarations.sort((a, b) => a.name.localeCompare(b.name, 'en'))
-  const head = "The SDK's public types. `npm run types` writes this file."
+  const head = "The SDK's public types. `npm run generate` writes this file."
   return `${[head, ...lists, ...declarations.map(({ text }) => text)].join('\n\n')}\n`
 }
 

@@ -7,7 +7,7 @@ import { warmFleet } from './warm.ts'
 
 const roundsMax = 15
 const seed = Number(process.env.SIM_SEED ?? defaultSeed)
-/** The two fleet sizes to compare. `npm run test:long` uses the larger pair. */
+/** The two fleet sizes to compare. Setting `SIM_SEEDS` selects the larger pair. */
 const [few, many] = process.env.SIM_SEEDS === undefined ? [60, 300] : [100, 1_000]
 
 /** Runs the fleet for the given time, and returns the mean number of bytes that each node sent per second. */

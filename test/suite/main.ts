@@ -46,7 +46,7 @@ const usage = `Usage: npm test -- [options] [folder or file below test/ ...]
 Without a folder or file, the quick tests and the core run, and the slowest properties check a fifth of their cases.
 With one, all of its tests run with all cases. So do the quick tests if ALL_CASES is set.
 
-  --all          also run the slow tests and those of npm run lint, as npm run test:all does
+  --all          also run the slow tests and those of npm run lint
   --seeded       run only the chosen tests that use the seed, which the variable SEED sets
   --watch        build and run again whenever a source file or a test changes
   --inspect-brk  wait for a debugger on port 9229, and turn off the runner's timeouts

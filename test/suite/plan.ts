@@ -23,7 +23,7 @@ export type Costs = Readonly<Record<string, RecordedCost>>
 export interface Schedule {
   /** The recorded costs. A file may lack a row, and a row may have outlived its file. */
   readonly costs: Costs
-  /** A `.test.ts` file that costs more is slow, and `npm test` leaves it to `npm run test:all` and the gate. */
+  /** A `.test.ts` file that costs more is slow, and `npm test` leaves it to `npm test -- --all` and the gate. */
   readonly quickCostMax: RecordedCost
   /** Tests that `npm test` runs whatever they cost. */
   readonly core: readonly string[]
@@ -72,7 +72,7 @@ export function testFilesIn(paths: readonly string[]): string[] {
   })
 }
 
-/** Returns the files that `npm test` runs, or with `withSlow` those of `npm run test:all`. */
+/** Returns the files that `npm test` runs, or with `withSlow` those of `npm test -- --all`. */
 export function defaultFiles(files: readonly string[], schedule: Schedule, withSlow = false): string[] {
   return files.filter((file) => kindOf(file) === 'test' && (withSlow || stepOf(file, schedule) === 'test'))
 }
