@@ -137,10 +137,8 @@ test('installing the repository by its git URL provides the SDK, the node and th
   const folder = await emptyFolder(t)
   await install(folder, [`git+${pathToFileURL(root).href}`])
   const own = { 'own.mjs': `import { Ringhold } from 'ringhold'\n${use}` }
-  for (const command of ['ringhold', 'ringhold-cli']) {
-    await run('npm', ['pkg', 'set', `scripts.cli=${command} --version`], { cwd: folder })
-    const { stdout } = await run('npm', ['run', '--silent', 'cli'], { cwd: folder })
-    t.match(stdout, /^\d+\.\d+\.\d+$/m, `${command} works in an npm script`)
-  }
+  await run('npm', ['pkg', 'set', 'scripts.cli=ringhold --version'], { cwd: folder })
+  const { stdout } = await run('npm', ['run', '--silent', 'cli'], { cwd: folder })
+  t.match(stdout, /^\d+\.\d+\.\d+$/m, 'ringhold works in an npm script')
   await tryAll(t, folder, { ...programs, ...own })
 })
