@@ -11,7 +11,7 @@
  * The script does nothing if the bundle is up to date.
  */
 import { existsSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
-import { basename, join, resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
@@ -43,15 +43,6 @@ undici also contains the following software under the MIT licence above:
 llhttp, Copyright Fedor Indutny, 2018
 `,
 }
-/**
- * Modules that dependencies load at startup for features that Ringhold does not use: Fastify's version check of
- * third-party plugins and its `trustProxy`, Ajv's JSON Type Definition schemas, and pino's `redact` and transports in
- * worker threads.
- */
-const unusedModules = /^(semver|@fastify\/proxy-addr|ajv\/dist\/jtd|@pinojs\/redact|thread-stream)$/
-/** Files that are unused too: the export of validators and serializers as standalone code, and pino's other outputs. */
-const unusedFiles =
-  /[\\/]((ajv-compiler|fast-json-stringify[\\/]lib)[\\/]standalone|pino[\\/]lib[\\/](multistream|transport))\.js$/
 
 if (!existsSync(program) || origins.some((origin) => changedAt(origin) >= changedAt(program))) await bundle()
 
@@ -70,10 +61,7 @@ async function bundle() {
     external: ['light-my-request'],
     // Fastify passes its own fast-uri to Ajv, so Ajv's copy in another version would never be used.
     alias: { 'fast-uri': 'fast-uri' },
-    plugins: [
-      { name: 'omit-unused-modules', setup: omitUnusedModules },
-      { name: 'http-without-undici', setup: httpWithoutUndici },
-    ],
+    plugins: [{ name: 'http-without-undici', setup: httpWithoutUndici }],
     // Bundled CommonJS packages need `require` to load Node.js built-in modules.
     banner: {
       js: `${hashbang}import { createRequire } from 'node:module'\nconst require = createRequire(import.meta.url)`,
@@ -95,18 +83,6 @@ async function bundle() {
   }
   replace(join(folder, 'LICENSES.txt'), licencesOf(inputs))
   for (const { path, contents } of outputFiles.toSorted(mapsFirst)) replace(path, contents)
-}
-
-/** Replaces each unused module with one that can be loaded, but that throws an error when it is used. */
-function omitUnusedModules(build) {
-  const stubOf = (name, list) => ({
-    contents: `
-      function fail() { throw new Error('${name} is not bundled. Remove it from ${list} in scripts/bundle.js.') }
-      module.exports = new Proxy(fail, { get: fail })`,
-  })
-  build.onResolve({ filter: unusedModules }, ({ path }) => ({ path, namespace: 'omitted' }))
-  build.onLoad({ filter: /./, namespace: 'omitted' }, ({ path }) => stubOf(path, 'unusedModules'))
-  build.onLoad({ filter: unusedFiles }, ({ path }) => stubOf(basename(path), 'unusedFiles'))
 }
 
 /**

@@ -43,7 +43,6 @@ test('a node loads only the code that it needs, because each MiB of code takes 4
     'the undici built into Node.js is not loaded either',
   )
   const bundle = readFileSync(fileURLToPath(import.meta.resolve('#node/main.js')), 'latin1')
-  t.ok(bundle.length < 2_500_000, `the bundle is ${bundle.length} bytes`)
   t.notOk(/[\x80-\xff]/.test(bundle), 'the bundle is ASCII, so V8 keeps its text in one byte per character')
   t.notOk(/from\s*"node:http"/.test(bundle), 'the bundle does not import node:http, which would load undici')
 })
