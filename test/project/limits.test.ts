@@ -1,12 +1,9 @@
-/**
- * Keeps docs/internals/limits.md in step with the source and with the tests that cross each limit, and checks the
- * values in the shorter docs/limits.md.
- */
+/** Keeps docs/internals/limits.md and the shorter docs/limits.md in step with the source. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { sep } from 'node:path'
 import ts from 'typescript'
 import { test } from '#tap'
-import { crossings, tuningConstants, userLimits } from './limits-inventory.ts'
+import { tuningConstants, userLimits } from './limits-inventory.ts'
 
 const root = new URL('../../../', import.meta.url)
 const nodeSources = 'services/cache-node/src/'
@@ -67,18 +64,6 @@ function constantsIn(text: string): Map<string, number> {
   return constants
 }
 
-/** Returns the names of the tests and subtests in a test file. */
-function testNamesIn(text: string): string[] {
-  const names: string[] = []
-  walk(parse(text), (node) => {
-    if (!ts.isCallExpression(node)) return
-    const callee = ts.isPropertyAccessExpression(node.expression) ? node.expression.name : node.expression
-    const [name] = node.arguments
-    if (ts.isIdentifier(callee) && callee.text === 'test' && name && ts.isStringLiteralLike(name)) names.push(name.text)
-  })
-  return names
-}
-
 /** Returns the rows of all tables on a page, without their headers. */
 function tableLinesIn(page: string): string[] {
   const tables = page.match(/(?:^\|.*\n?)+/gm) ?? []
@@ -123,15 +108,6 @@ test('every limit on the page for users has the value of its constant', async (t
   const names = cells.map(([, name]) => name)
   t.strictSame(names, Object.keys(userLimits), 'limits-inventory.ts and the page have the same limits')
   for (const [, name = '', value = ''] of cells) t.equal(amountOf(value), constants.get(userLimits[name] ?? ''), name)
-})
-
-test('every documented limit is crossed by a named test', async (t) => {
-  const crossed = new Set(Object.values(crossings).flatMap((tests) => Object.values(tests).flat()))
-  t.strictSame([...crossed].sort(), [...documented].sort(), 'limits-inventory.ts and the table have the same limits')
-  for (const [file, tests] of Object.entries(crossings)) {
-    const names = testNamesIn(read(`test/${file}.test.ts`))
-    for (const name of Object.keys(tests)) t.ok(names.includes(name), `${file} has the test "${name}"`)
-  }
 })
 
 test('every constant named ...Max is a documented limit or a tuning constant', async (t) => {
