@@ -8,7 +8,7 @@ test("the SDK's public types are the recorded ones", async (t) => {
   t.equal(
     sdkTypesOf(resolve(import.meta.dirname, '../../..')),
     readFileSync(recordFile, 'utf8'),
-    'if programs written for a released version still compile, record the change with `npm run generate`',
+    'if programs for the previous version still compile, or the changelog has the step, record the change with `npm run generate`',
   )
 })
 

@@ -12,12 +12,9 @@ import { declarationsOf } from './imports.ts'
 
 export const recordFile = join(import.meta.dirname, '../../release/sdk-types.txt')
 
-/** The entry points that are not recorded (docs/stability.md). A new one is recorded unless it is listed here. */
-const internalEntries = /\/internal\/|\/package\.json$/
-
 /** Returns the record of a built checkout. */
 export function sdkTypesOf(root: string): string {
-  return typesOf(declarationsOf(root, 'sdk').filter(([specifier]) => !internalEntries.test(specifier)))
+  return typesOf(declarationsOf(root, 'sdk').filter(([specifier]) => !specifier.endsWith('/package.json')))
 }
 
 export function typesOf(entries: readonly [specifier: string, file: string][]): string {

@@ -1,6 +1,6 @@
 /**
  * Collects the public API of a built checkout into one JSON document. `scripts/released-surface.js` records it for a
- * release, and released.test.ts compares the current build with every such record.
+ * release, and released.test.ts compares the current build with the previous version's record.
  */
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
