@@ -1,6 +1,6 @@
 /**
  * `npm run release:version -- VERSION` sets the version in the packages, the lockfile and the chart, and in the names of
- * files and images that the manual and the deployment files print. A sentence about a version, such as "needs 0.5.0 or
+ * files and images that the manual and the deployment files print. A sentence about a version, such as "needs 1.2.0 or
  * later", stays as it is. With `--check`, the script changes nothing, and fails unless the checkout is ready for that tag.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
