@@ -2,7 +2,7 @@
 # http://node:7001, or at redis://node:7201 with a Redis client.
 #
 #     openssl rand -hex 32 | docker secret create ringhold -
-#     IMAGE=registry.example/ringhold-node:0.11.0 docker stack deploy --compose-file deploy/swarm.yml cache
+#     IMAGE=registry.example/ringhold-node:0.12.0 docker stack deploy --compose-file deploy/swarm.yml cache
 #
 # In an application's stack file, declare the network `cache_ringhold` as `external`.
 #
