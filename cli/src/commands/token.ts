@@ -18,7 +18,7 @@ export function addToken(program: Command, shell: Shell): void {
     .command('token')
     .summary('create an access token')
     .description(
-      "Prints a new access token on stdout, and on stderr the line to add to the nodes' RINGHOLD_TOKENS file. The line contains only a hash, so the access token cannot be shown again. Without publish= and subscribe=, an access token that names no cache may subscribe to all channels with read, and publish with write. Nodes of version 0.3.0 reject a file with these two words.",
+      "Prints a new access token on stdout, and on stderr the line to add to the nodes' RINGHOLD_TOKENS file. The line contains only a hash, so the access token cannot be shown again. Without publish= and subscribe=, an access token that names no cache may subscribe to all channels with read, and publish with write.",
     )
     .argument('<name>', 'name of the client that will use the access token')
     .argument(

@@ -8,7 +8,7 @@ export interface CacheTotal {
   readonly keys: number
   /** The memory that the cache uses on all nodes, including replicas. */
   readonly bytes: number
-  /** The hits since each node started. Nodes of version 0.1.0 do not count hits and misses per cache. */
+  /** The hits since each node started. */
   readonly hits: number
   readonly misses: number
   /** The fraction of reads that were hits. Undefined if no reads were counted. */

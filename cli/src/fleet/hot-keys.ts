@@ -11,7 +11,7 @@ export interface HotKey {
 
 const hotKeysMax = 10
 
-/** Adds up each key's request rate over all nodes, and returns the ten hottest keys. Older nodes report no hot keys. */
+/** Adds up each key's request rate over all nodes, and returns the ten hottest keys. */
 export function hotKeysOf(
   nodes: readonly ({ readonly hotKeys?: readonly HotKey[] | undefined } | undefined)[],
 ): HotKey[] {

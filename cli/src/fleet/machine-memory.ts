@@ -8,7 +8,7 @@ import type { NodeStats } from './node-api.ts'
 /** The size of the fleet that `ringhold up` starts by default. That of Compose is slightly smaller. */
 const trial = { nodes: 5, memoryBytes: 256 * 2 ** 20 }
 
-/** Returns one notice for each such machine. Nodes before version 0.9.0 do not count. */
+/** Returns one notice for each such machine. */
 export function machineMemoryFindings(stats: Iterable<NodeStats>): Finding[] {
   return machinesOf(stats).flatMap((nodes) => {
     const { machine, machineBytes = 0 } = nodes[0]?.placement ?? {}

@@ -1,4 +1,4 @@
-/** The nodes' statistics about publish and subscribe. Nodes before version 0.4.0 report none. */
+/** The nodes' statistics about publish and subscribe. */
 import { countText } from '../output/format.ts'
 import { tableOf } from '../output/table.ts'
 
@@ -15,7 +15,6 @@ const fields = Object.keys(titles) as (keyof typeof titles)[]
 
 /** The fields of `pubsub` in a node's statistics that the CLI uses. */
 export type PubSubStats = Readonly<Record<keyof typeof titles, number>> & {
-  /** Absent up to version 0.4.0. */
   readonly keyspaceSubscriptions?: number
 }
 

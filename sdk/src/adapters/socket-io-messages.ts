@@ -1,7 +1,6 @@
 /**
  * The format of the Socket.IO adapter's messages. Besides Socket.IO's own, which have numbers as types, there are the
- * parts of a large message and the marker of a gap. Socket.IO ignores types that it does not know, so servers with the
- * adapter of version 0.4.0 can share the channels.
+ * parts of a large message and the marker of a gap.
  */
 import { Buffer } from 'node:buffer'
 import { deflateRawSync, inflateRawSync } from 'node:zlib'

@@ -110,9 +110,9 @@ export class KeyBatch extends Delivery {
   }
 
   /**
-   * Ends the batch with an error. If it was refused as a whole, for example by a coordinator of version 0.5.0, its
-   * members are sent without a batch. So are its reads in any case, and its plain sets and deletes if the nodes have
-   * forgotten its outcome, because each of those would be retried alone.
+   * Ends the batch with an error. If it was refused as a whole, its members are sent without a batch. So are its reads
+   * in any case, and its plain sets and deletes if the nodes have forgotten its outcome, because each of those would be
+   * retried alone.
    */
   end(error: unknown, refusedBy?: Endpoint): void {
     if (!this.become('ended')) return

@@ -89,7 +89,7 @@ export class Limiter {
     // A limiter that fails open allows every request, so it waits behind a burst even if it only reads.
     if (cost === 0 || cost > burst) call.settings = { ...call.settings, waitsFor: 'bursts' }
     if (limit === 0 || Math.max(1, cost) > burst) {
-      // The client decides this itself, because neither an outage nor a node of 0.5.0 would deny the request.
+      // The client decides this itself, because the request must be denied in an outage too.
       checkOperation(operation)
       const denial = { allowed: false, limit, remaining: 0, retryAfterMs: periodMs, resetAfterMs: 0 }
       if (limit === 0 || burst === 0) return denial

@@ -83,7 +83,6 @@ function requestOf({ target: { limits } }: CacheContext, operation: Operation): 
 
 function readWriteResult(outcome: Outcome, { typed, minCopies }: CountedSet): unknown {
   const hit = hitIn(outcome)
-  // An older node that answers a retry from its deduplication table may not report the copies.
   if (minCopies !== undefined && hit.version !== 0)
     checkCopies({ version: hit.version, copies: hit.copies ?? 1 }, minCopies)
   return readOperationResult((typed as TypedRequest).operation, hit)

@@ -32,8 +32,7 @@ export const turnVersion: Version = Number.MAX_SAFE_INTEGER
 
 /**
  * Another version that no entry has. As the second one in a version condition, it makes a set keep the expiry of the
- * entry that it replaces, and its stale period. An older node reads it as any other version, and uses the command's
- * TTL.
+ * entry that it replaces, and its stale period.
  */
 export const keepExpiryVersion: Version = turnVersion - 1
 
@@ -124,9 +123,7 @@ export interface SetCommand<Key = string> {
   readonly contentType: string
   /** Time to live in milliseconds. If undefined, the entry never expires. */
   readonly ttlMs?: number | undefined
-  /**
-   * Whether an entry without `ttlMs` is exempt from the cache's default TTL. Nodes of version 0.1.0 ignore this field.
-   */
+  /** Whether an entry without `ttlMs` is exempt from the cache's default TTL. */
   readonly neverExpires?: boolean | undefined
   /** The entry's tags as encoded by `packTags`, or undefined if it has none. */
   readonly tags?: Uint8Array | undefined
@@ -172,10 +169,7 @@ export interface TouchCommand<Key = string> {
   readonly type: 'touch' | 'get-and-touch'
   readonly cache: string
   readonly key: Key
-  /**
-   * Whether a response with a value should include the number of nodes that stored the new TTL. Nodes of version 0.1.0
-   * ignore this field.
-   */
+  /** Whether a response with a value should include the number of nodes that stored the new TTL. */
   readonly reportsCopies?: boolean | undefined
   /** The new time to live in milliseconds. If undefined, the expiry is removed. */
   readonly ttlMs?: number | undefined
@@ -190,10 +184,7 @@ export interface TakeCommand<Key = string> {
   readonly type: 'take'
   readonly cache: string
   readonly key: Key
-  /**
-   * Whether a response with a value should include the number of nodes that recorded the delete. Nodes of version 0.1.0
-   * ignore this field.
-   */
+  /** Whether a response with a value should include the number of nodes that recorded the delete. */
   readonly reportsCopies?: boolean | undefined
   /** The largest value that the caller accepts, in bytes. A larger entry is left unchanged. Default: any size. */
   readonly valueBytesMax?: number | undefined
@@ -201,10 +192,7 @@ export interface TakeCommand<Key = string> {
   readonly ack?: Exclude<Ack, 'all'> | undefined
 }
 
-/**
- * A renewal with this `ttlMs` gives an unused lease to its first waiter, whereas a release lets all waiters load. A node
- * of 0.5.0 does the same a moment later, when it finds the lease expired.
- */
+/** A renewal with this `ttlMs` gives an unused lease to its first waiter, whereas a release lets all waiters load. */
 export const handOverMs = 1
 
 /** Requests the exclusive right to load a missing value, which prevents a cache stampede. */

@@ -116,12 +116,9 @@ export const frameFlags = {
   valueLimit: 8,
   /** A lease command includes the time limit for loading the value. */
   load: 8,
-  /** On a set without a TTL: the cache's default TTL does not apply. Older nodes ignore this flag. */
+  /** On a set without a TTL: the cache's default TTL does not apply. */
   neverExpires: 8,
-  /**
-   * On a `take` or `get-and-touch`: the response should include the number of nodes that stored the change. Older nodes
-   * ignore this flag.
-   */
+  /** On a `take` or `get-and-touch`: the response should include the number of nodes that stored the change. */
   reportCopies: 128,
   /**
    * On a hit: the frame includes the number of nodes that stored the change. It is set only if the command had the
@@ -139,12 +136,12 @@ export const frameFlags = {
   hedge: 32,
   /**
    * On a get or a query: do not count a hit or a miss, because the read was also sent to the coordinator, or only
-   * inspects the entry. /v1/stats still includes it if it is hedged, or if the node is older than version 0.7.0.
+   * inspects the entry. /v1/stats still includes it if it is hedged.
    */
   duplicate: 4,
   /** A write includes its idempotency key and its deadline. */
   identity: 64,
-  /** On a hit: the frame includes tags. On a get: the client requests tags, which older nodes ignore. */
+  /** On a hit: the frame includes tags. On a get: the client requests tags. */
   hitTags: 64,
   /** A set or a lease command includes tags. */
   tags: 128,

@@ -25,7 +25,7 @@ import type { Operation, OperationSettings, OperationType } from './operation.ts
 import { float64At, float64Bytes } from './operation-request.ts'
 import { readMembers } from './set-members.ts'
 
-/** The first byte of a result. None of them is a tag of a Redis result, which an older coordinator returns instead. */
+/** The first byte of a result. None of them is a tag of a Redis result. */
 export const resultTags = { absent: 128, present: 129, failed: 130 } as const
 /** The most bytes that the result of a read has in addition to a stored value. */
 export const resultHeadBytesMax = 1 + 3 * float64Bytes
@@ -130,7 +130,6 @@ function resultOf(operation: OperationSettings, hit: Hit): OperationResults[Oper
 function changeOf(type: OperationType, bytes: Uint8Array, hit: Hit): Added | Removed | Incremented {
   const size = numberAt(bytes, 0)
   const number = numberAt(bytes, 1)
-  // An older node that answers a retry from its deduplication table may not report the copies.
   const copies = hit.copies ?? (hit.version === 0 ? 0 : 1)
   if (type === 'hash.increment' || type === 'sortedSet.increment') return { stored: true, value: number, size, copies }
   if (type.endsWith('.remove')) return { stored: true, removed: number, size, copies }

@@ -21,7 +21,7 @@ export interface Topology {
   readonly fleet: string
   /**
    * The IDs that the fleet answers to, with the preferred one first. A fleet has several if it has formed from nodes
-   * that started alone. Nodes of version 0.4.0 or older, and nodes that are still joining, send none.
+   * that started alone. A node that is still joining sends none.
    */
   readonly fleetIds?: readonly string[] | undefined
   readonly ringSeed: number

@@ -13,7 +13,7 @@ const mebibyte = 2 ** 20
 
 /**
  * The least memory in addition to RINGHOLD_MEMORY with which a node starts. It does not follow the formula, because a
- * container that started with a released version must still start.
+ * container that started with the previous version must still start.
  */
 const spareBytesMin = 160 * mebibyte
 

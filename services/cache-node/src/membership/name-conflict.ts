@@ -7,7 +7,7 @@
  *
  * Each process records its seniority once for each rival, so both compare the same two values and exactly one exits.
  * If a process accepts no connections, a relay adds its rival's seniority to the reply to its next gossip.
- * Version 0.5.0 sends no seniority. Against it, the incarnation and then the instance ID replace rules 2 and 3.
+ * A leaving process sends no seniority. Without one, the incarnation and then the instance ID replace rules 2 and 3.
  */
 import { isGone, type Member } from '@ringhold/sdk/internal/membership'
 import type { MembershipCore } from './core.ts'
@@ -142,7 +142,7 @@ export class NameConflict {
     }
   }
 
-  /** Ends the conflict with a process that sends no seniority, because it is leaving or of version 0.5.0. */
+  /** Ends the conflict with a process that sends no seniority, because it is leaving. */
   #decideByRecord(rival: Member, responder: Member): void {
     const { self } = this.#core
     if (isLeaving(responder) || isLeaving(self)) return void this.#win(rival, true)

@@ -7,7 +7,7 @@
  *                 its entries if that side's smallest member has not been with it.
  *
  * The verdict thus travels with the first records from the other side, and the merging member lists cannot change it.
- * Peers up to version 0.6.0 describe no side, so their side is estimated from the members that were lost together.
+ * If a message describes no side, the sender's side is estimated from the members that were lost together.
  */
 import { isGone, type Member } from '@ringhold/sdk/internal/membership'
 import { isOnRing } from '@ringhold/sdk/internal/protocol'
@@ -73,7 +73,7 @@ export class Sides {
     const { side } = message
     const contact = partition.contacted(message)
     const needsVerdict = concernsLongPartition(contact, side, settings.outageMsMax)
-    // A member of this side that describes no side may be an old peer, which passes on the other side's members.
+    // A member of this side that describes no side can still forward the other side's members.
     if (needsVerdict || !(side || contact.isApart)) this.#noteArrivals(message)
     if (!needsVerdict) return undefined
 

@@ -156,7 +156,7 @@ export interface MeetingFacts {
     /** Whether a node of this side has been running since before the sender was lost. */
     readonly wasKnownToThisSide: boolean
   }
-  /** The side that the message describes. Peers up to version 0.6.0 describe none. */
+  /** The side that the message describes. A sender without a long-dead member or a meeting describes none. */
   readonly side: Side | undefined
   /** What this node knows of that side's first member. */
   readonly firstMember: {
@@ -263,7 +263,7 @@ function outcomeOf(facts: MeetingFacts, other: Side | undefined, meeting: Meetin
   if (wasSenderPaused(facts)) return { drops: false, reason: 'sender-was-paused' }
   // Both sides still remember every delete.
   if (meeting.apartMs < limitMs) return { drops: false, reason: 'short-partition' }
-  // A peer of version 0.6.0 or older describes no side.
+  // The sender describes no side, because it has no long-dead member and knows of no meeting.
   if (facts.side === undefined) return outcomeByEstimate(facts)
   // The sender has not long missed this side, so its size may count members of this side too.
   if (other === undefined) return { drops: false, reason: 'not-comparable' }

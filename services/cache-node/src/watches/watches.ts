@@ -158,8 +158,7 @@ export class Watch {
    * client the value that it has read.
    */
   add(cache: string, token: number): void {
-    // Version 0.1.0 of the SDK assumes that it has missed no invalidation message when it gets a hit on a watched key.
-    // Report any dropped messages before the hit.
+    // Report any dropped messages before the hit, so that the client never keeps a value from before a gap.
     if (this.#hasUnreportedGap) this.confirm(0)
     this.#subscribe(cache)
     this.#tokens[token >>> 5] = (this.#tokens[token >>> 5] as number) | (1 << (token & 31))
