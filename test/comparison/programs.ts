@@ -367,8 +367,7 @@ async function messages(work: Workload<Ringhold>, publisher: Ringhold): Promise<
 async function listings(work: Workload<Ringhold>, client: Ringhold): Promise<void> {
   const rows = client.cache('rows')
   const onRing = () => {}
-  // Version 0.10.0 lacks this alias of `off`.
-  client.removeListener?.('ring', onRing)
+  client.removeListener('ring', onRing)
   await client.on('ring', onRing).off('ring', onRing).once('ring', onRing).connect()
   await client.ping().catch(() => {})
   await rows.setMany(entriesOf([...keysOf('row', 150), ...keysOf('old', 2_000)], 50), patient)

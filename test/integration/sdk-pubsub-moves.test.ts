@@ -22,7 +22,7 @@ async function listen(client: Ringhold, failOpen?: { failOpen: true; timeoutMs: 
   return seen
 }
 
-/** Starts a proxy for a node. It can decline pub/sub as version 0.3.0 does, refuse it as not ready, or fall silent. */
+/** Starts a proxy for a node. It can decline the upgrade to pub/sub, refuse it as not ready, or fall silent. */
 async function proxyOf(t: Test, node: CacheNode) {
   const upgraded: Socket[] = []
   const sockets: Socket[] = []

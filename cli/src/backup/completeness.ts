@@ -101,9 +101,7 @@ export class Completeness {
     if (crashed.length > 0 && this.#ended.size >= this.#copies) return { state: 'lost', reason: this.#lossText() }
     // This finds the loss of a node that had closed its client port before the first poll.
     const cutShort = reports.flatMap(({ stats, sentAt }) =>
-      (stats.copies.incompleteHandovers ?? []).filter(
-        ({ entries, agoMs }) => entries > 0 && sentAt - agoMs > this.#begunAt,
-      ),
+      stats.copies.incompleteHandovers.filter(({ entries, agoMs }) => entries > 0 && sentAt - agoMs > this.#begunAt),
     )[0]
     if (cutShort !== undefined) return { state: 'lost', reason: `the handover of ${cutShort.node} was incomplete` }
     const silent = [...this.#processes.keys()].filter((name) => poll.nodes.get(name) === 'silent')

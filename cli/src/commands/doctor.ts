@@ -115,7 +115,7 @@ export function summaryOf({ survey, stats }: Evidence, findings: readonly Findin
 }
 
 function replicationOf(stats: readonly NodeStats[]): string {
-  const lacking = stats.reduce((sum, { copies }) => sum + (copies.underReplicatedEntries ?? 0), 0)
+  const lacking = stats.reduce((sum, { copies }) => sum + copies.underReplicatedEntries, 0)
   if (lacking > 0) return `${plural(lacking, 'entry lacks', 'entries lack')} a copy`
   return stats.some(({ copies }) => isRebalancing(copies))
     ? 'rebalancing has not finished yet'

@@ -16,7 +16,7 @@ const causes = new Map([
 
 /** Returns the links that the nodes report. Several nodes may report the same one. */
 export function brokenLinksOf(stats: Iterable<NodeStats>): BrokenLink[] {
-  return [...stats].flatMap(({ gossip }) => gossip?.brokenLinks ?? [])
+  return [...stats].flatMap(({ gossip }) => gossip.brokenLinks)
 }
 
 /** Returns one finding for each unreachable node and reason. */

@@ -29,7 +29,7 @@ export interface CacheTotals {
 type CacheStats = Pick<NodeStats, 'caches' | 'cacheCount' | 'cacheReads'>
 
 export function cacheTotalsOf(nodes: readonly CacheStats[]): CacheTotals {
-  const reads = byCache(nodes.map(({ cacheReads = {} }) => cacheReads))
+  const reads = byCache(nodes.map(({ cacheReads }) => cacheReads))
   const stored = byCache(nodes.map(({ caches }) => caches))
   const caches = [...new Set([...stored.keys(), ...reads.keys()])].map((name): CacheTotal => {
     const parts = stored.get(name) ?? []
@@ -49,7 +49,7 @@ export function cacheTotalsOf(nodes: readonly CacheStats[]): CacheTotals {
   })
   return {
     caches: caches.sort((a, b) => (a.name < b.name ? -1 : 1)),
-    truncated: nodes.some(({ caches, cacheCount = 0 }) => cacheCount > Object.keys(caches).length),
+    truncated: nodes.some(({ caches, cacheCount }) => cacheCount > Object.keys(caches).length),
   }
 }
 

@@ -208,7 +208,7 @@ function clocks({ health }: Evidence): Finding[] {
 }
 
 function differences({ stats }: Evidence): Finding[] {
-  const releases = nodesBy(stats, ({ release = 'an older version' }) => release)
+  const releases = nodesBy(stats, ({ release }) => release)
   const settings = nodesBy(stats, ({ caches }) => {
     const set = Object.entries(caches).flatMap(([name, { settings }]) => (settings ? [[name, settings] as const] : []))
     return JSON.stringify(set.sort(([a], [b]) => (a < b ? -1 : 1)))
@@ -244,7 +244,7 @@ function load({ stats }: Evidence): Finding[] {
   const linkEnds = new Set(brokenLinksOf(stats.values()).flatMap(({ from, to, waiting }) => waiting ?? [from, to]))
   return [...stats].flatMap(([name, { bytes, memoryBytesMax, gossip, uptimeMs }]) => {
     const share = bytes / memoryBytesMax
-    const stretch = gossip?.stretch ?? 1
+    const { stretch } = gossip
     const found: Finding[] = []
     if (share >= memoryShareMax) {
       const text = `${name} is using ${percentText(share)} of its ${bytesText(memoryBytesMax)} memory limit`
@@ -316,7 +316,7 @@ const memoryAdvice: Readonly<Record<string, string>> = {
 
 /** A request that still waits is a problem. Earlier long waits are a notice, because their clients have often given up. */
 function memoryWaits({ stats }: Evidence): Finding[] {
-  return [...stats].flatMap(([name, { accounts = {} }]) =>
+  return [...stats].flatMap(([name, { accounts }]) =>
     Object.entries(memoryAdvice).flatMap(([account, advice]) => {
       const { waitedMs = 0, longWaits = 0 } = accounts[account] ?? {}
       const memory = `${account} buffer memory on ${name}`

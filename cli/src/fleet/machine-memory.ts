@@ -31,8 +31,7 @@ export function machineMemoryFindings(stats: Iterable<NodeStats>): Finding[] {
 function machinesOf(stats: Iterable<NodeStats>): NodeStats[][] {
   const machines = new Map<string, NodeStats[]>()
   for (const each of stats) {
-    const { machine, bootId, machineBytes } = each.placement ?? {}
-    if (machineBytes === undefined) continue
+    const { machine, bootId, machineBytes } = each.placement
     const key = JSON.stringify([machine, bootId, machineBytes, (machine ?? bootId) === undefined && each.node])
     machines.set(key, [...(machines.get(key) ?? []), each])
   }
@@ -42,6 +41,6 @@ function machinesOf(stats: Iterable<NodeStats>): NodeStats[][] {
 /** Returns whether the nodes have at most the default size of `ringhold up` or Compose, whose machine is unknown. */
 function isTrial(nodes: readonly NodeStats[]): boolean {
   const isDefault = ({ placement, memoryBytesMax }: NodeStats): boolean =>
-    (placement?.machine ?? 'localhost') === 'localhost' && memoryBytesMax <= trial.memoryBytes
+    (placement.machine ?? 'localhost') === 'localhost' && memoryBytesMax <= trial.memoryBytes
   return nodes.length <= trial.nodes && nodes.every(isDefault)
 }

@@ -19,7 +19,7 @@ export function ratesOf(before: NodeStats, now: NodeStats, ms: number): Rates {
 }
 
 function counterOf(stats: NodeStats, name: keyof Rates): number {
-  return (name === 'published' || name === 'delivered' ? stats.pubsub?.[name] : stats[name]) ?? 0
+  return name === 'published' || name === 'delivered' ? (stats.pubsub?.[name] ?? 0) : stats[name]
 }
 
 /** Adds up the rates of several nodes. */

@@ -62,7 +62,7 @@ export function isSerious({ code }: Finding, stats: StatsByNode): boolean {
 }
 
 function isLocalFleet(stats: StatsByNode): boolean {
-  return [...stats.values()].every(({ placement }) => placement?.machine === 'localhost')
+  return [...stats.values()].every(({ placement }) => placement.machine === 'localhost')
 }
 
 /** Reports the costliest failure of each kind, unless it repeats a smaller one or is obviously intended. */
@@ -178,7 +178,7 @@ function singleCopies({ nodes }: Survival): Finding[] {
 function incompleteHandovers(stats: StatsByNode): Finding[] {
   const lost = new Map<string, number>()
   for (const { copies } of stats.values())
-    for (const { node, entries, agoMs } of copies.incompleteHandovers ?? [])
+    for (const { node, entries, agoMs } of copies.incompleteHandovers)
       if (agoMs < handoverReportMs) lost.set(node, (lost.get(node) ?? 0) + entries)
   return [...lost].map(([node, entries]) => {
     const text = `the handover of ${printable(node)} was incomplete when it exited, which lost about ${plural(entries, 'entry', 'entries')}`
@@ -189,9 +189,9 @@ function incompleteHandovers(stats: StatsByNode): Finding[] {
 }
 
 function lostSeeds(stats: StatsByNode): Finding[] {
-  const nodes = [...stats].filter(([, { gossip }]) => gossip?.lostSeeds?.length).map(([name]) => name)
+  const nodes = [...stats].filter(([, { gossip }]) => gossip.lostSeeds?.length).map(([name]) => name)
   if (nodes.length === 0) return []
-  const seeds = new Set([...stats.values()].flatMap(({ gossip }) => gossip?.lostSeeds ?? []))
+  const seeds = new Set([...stats.values()].flatMap(({ gossip }) => gossip.lostSeeds ?? []))
   const text = `no seed of ${listText(nodes)} leads to a member (${[...seeds].join(', ')}), so a new node with these seeds would start a separate fleet`
   const cure = 'Start a seed again, or put current members into RINGHOLD_SEEDS and restart these nodes one at a time.'
   const exception = isLocalFleet(stats) ? ' A fleet of `ringhold up` needs neither, because it chooses its seeds.' : ''
@@ -199,9 +199,9 @@ function lostSeeds(stats: StatsByNode): Finding[] {
 }
 
 function failedHandshakes(stats: StatsByNode): Finding[] {
-  const nodes = [...stats].filter(([, each]) => each.failedHandshakes?.length).map(([name]) => name)
+  const nodes = [...stats].filter(([, each]) => each.failedHandshakes.length).map(([name]) => name)
   if (nodes.length === 0) return []
-  const failures = [...stats.values()].flatMap((each) => each.failedHandshakes ?? [])
+  const failures = [...stats.values()].flatMap((each) => each.failedHandshakes)
   const urls = new Set(failures.map(({ url }) => url))
   const text = `${listText(nodes)} cannot complete a handshake with ${[...urls].join(', ')}, so the nodes there may form a separate fleet: ${failures[0]?.reason}`
   const advice =
@@ -211,7 +211,7 @@ function failedHandshakes(stats: StatsByNode): Finding[] {
 
 function rejectedFiles(stats: StatsByNode): Finding[] {
   return Object.entries(reloadedFiles).flatMap(([kind, [file, effect]]) => {
-    const nodes = [...stats].filter(([, each]) => each.rejectedFiles?.includes(kind)).map(([name]) => name)
+    const nodes = [...stats].filter(([, each]) => each.rejectedFiles.includes(kind)).map(([name]) => name)
     if (nodes.length === 0) return []
     const advice =
       'Search the log for "failed to reload", and correct the file. Until then, a node that stops may not start.'

@@ -182,7 +182,7 @@ export class RollingRestart {
   /** Halts if the other nodes report that a node has taken entries with it since the given time. */
   #checkHandover(name: string, since: number): void {
     const lost = [...this.#stats.values()]
-      .flatMap(({ copies }) => copies.incompleteHandovers ?? [])
+      .flatMap(({ copies }) => copies.incompleteHandovers)
       .filter(({ node, agoMs }) => node === name && agoMs <= performance.now() - since)
       .reduce((sum, { entries }) => sum + entries, 0)
     if (lost > 0) throw new Halt(`the handover of ${name} was incomplete, and lost about ${lost} entries; see its log`)

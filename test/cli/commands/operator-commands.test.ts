@@ -101,11 +101,11 @@ test('the everyday commands work on a fleet', async (t) => {
   })
 })
 
-test('cache totals flag differing settings and truncated lists, and accept nodes without read counts', async (t) => {
+test('cache totals flag differing settings and truncated lists', async (t) => {
   const load = { entries: 1, replicas: 1, bytes: 10 }
   const totals = cacheTotalsOf([
-    { caches: { a: load }, cacheCount: 2 },
-    { caches: { a: { ...load, settings: { ttlMs: 1 } } } },
+    { caches: { a: load }, cacheCount: 2, cacheReads: {} },
+    { caches: { a: { ...load, settings: { ttlMs: 1 } } }, cacheCount: 1, cacheReads: {} },
   ])
   t.match(totals, { truncated: true, caches: [{ keys: 2, bytes: 20, hitRatio: undefined, settingsDiffer: true }] })
 })

@@ -1,9 +1,9 @@
 import type { Status } from '@ringhold/sdk/internal/membership'
 import { diagnose, type Evidence, strictFindings } from '#cli/fleet/diagnosis.js'
-import type { NodeHealth, NodeStats } from '#cli/fleet/node-api.js'
+import type { NodeHealth } from '#cli/fleet/node-api.js'
 import type { SurveyedMember } from '#cli/fleet/survey.js'
 import { test } from '#tap'
-import { surveyOf, topologyOf } from './topologies.ts'
+import { statsWith, surveyOf, topologyOf } from './topologies.ts'
 
 const names = ['a', 'b', 'c']
 const alive: Record<string, Status> = { a: 'alive', b: 'alive', c: 'alive' }
@@ -25,10 +25,7 @@ const healthyStats = {
   uptimeMs: 30_000,
   memoryBytesMax: 100,
   caches: { default: {}, users: { settings: { ttlMs: 1 } } },
-  copies: { underReplicatedTokens: 0 },
-  release: '1.0.0',
-  gossip: { stretch: 1 },
-} as unknown as NodeStats
+}
 const healthyReport: NodeHealth = { unready: undefined, warnings: [], clockLeadMs: 0 }
 
 interface Changes {
@@ -42,7 +39,7 @@ function fleetWhere({ member, stats, health }: Changes = {}): Evidence {
   const ofC = (name: string, changes: object = {}) => (name === 'c' ? changes : {})
   return {
     survey: surveyOf(names.map((name) => memberOf(name, ofC(name, member)))),
-    stats: new Map(names.map((name) => [name, { ...healthyStats, ...ofC(name, stats) }])),
+    stats: new Map(names.map((name) => [name, statsWith({ ...healthyStats, ...ofC(name, stats) })])),
     health: new Map(names.map((name) => [name, { ...healthyReport, ...ofC(name, health) }])),
   }
 }
@@ -71,7 +68,7 @@ test('a node that has just started is not reported as short of CPU', async (t) =
 
 test('the refused commands of all nodes add up to one notice', async (t) => {
   const fleet = fleetWhere({ stats: { refusedCommands: { sadd: 2, zadd: 1 } } })
-  const stats = new Map(fleet.stats).set('a', { ...healthyStats, refusedCommands: { zadd: 4 } })
+  const stats = new Map(fleet.stats).set('a', statsWith({ ...healthyStats, refusedCommands: { zadd: 4 } }))
   const [finding, ...others] = diagnose({ ...fleet, stats })
   t.match(finding, { code: 'commands-refused', level: 'notice', nodes: ['a', 'c'], text: /: zadd \(5\), sadd \(2\)$/ })
   t.strictSame(others, [])
@@ -112,7 +109,7 @@ test('each kind of problem produces one finding with advice', async (t) => {
     [{ health: { warnings: ['cannot resolve x: set Y'] } }, 'advertised-name', 'problem', /^c: cannot resolve x$/],
     [{ health: { clockLeadMs: 60_000 } }, 'clocks-apart', 'problem', /clock skew: c is 60.00 s ahead of a/],
     [{ stats: { bytes: 95 } }, 'memory-full', 'notice', /^c is using 95.0 %/],
-    [{ stats: { release: undefined } }, 'releases-differ', 'notice', /1.0.0 \(a, b\); an older version \(c\)/],
+    [{ stats: { release: '1.1.0' } }, 'releases-differ', 'notice', /1.0.0 \(a, b\); 1.1.0 \(c\)/],
     [{ stats: { caches: { users: { settings: { ttlMs: 2 } } } } }, 'caches-differ', 'problem', /\(a, b\) vs\. \(c\)/],
     [{ stats: { gossip: { stretch: 3 } } }, 'too-slow', 'problem', /^c is short of CPU/],
     [{ stats: { refusedCommands: { 'script:limit': 2 } } }, 'script-limit', 'notice', /^2 calls of Lua scripts/],
@@ -129,7 +126,7 @@ test('each kind of problem produces one finding with advice', async (t) => {
 test('too few nodes for the replication factor is a notice, and suppresses the under-replication finding', async (t) => {
   const single = { a: 'alive' } as const
   const members = [memberOf('a', { view: topologyOf('a', single) })]
-  const stats = new Map([['a', { ...healthyStats, copies: { underReplicatedTokens: 9 } } as NodeStats]])
+  const stats = new Map([['a', statsWith({ ...healthyStats, copies: { underReplicatedTokens: 9 } })]])
   const findings = diagnose({ survey: surveyOf(members), stats, health: new Map([['a', healthyReport]]) })
   t.match(findings, [{ code: 'too-few-nodes', level: 'notice' }])
   t.equal(findings.length, 1)

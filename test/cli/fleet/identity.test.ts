@@ -19,8 +19,8 @@ interface Address {
   readonly url: string
   /** The base URL of the node behind the address. Without one, the proxy closes each connection. */
   to: string | undefined
-  /** Whether the node appears to be of version 0.4.0, which neither checks nor reports fleet IDs. */
-  isOld: boolean
+  /** Whether the node neither checks nor reports fleet IDs, like one that is still joining. */
+  hasNoId: boolean
   /** The paths of the requests that have arrived. */
   readonly paths: string[]
 }
@@ -30,20 +30,20 @@ async function newAddress(t: Test): Promise<Address> {
     const path = (incoming.url as string).slice('/cache'.length)
     address.paths.push(path)
     if (address.to === undefined) return response.destroy()
-    if (address.isOld) delete incoming.headers[headerNames.fleetId]
+    if (address.hasNoId) delete incoming.headers[headerNames.fleetId]
     const forwarded = request(address.to + path, { method: incoming.method, headers: incoming.headers, agent: false })
     forwarded.on('error', () => response.destroy())
     forwarded.on('response', async (reply) => {
       const body = await text(reply)
       response.writeHead(reply.statusCode as number, { 'content-type': reply.headers['content-type'] ?? '' })
-      response.end(address.isOld ? body.replace(/"fleetIds":\[.*?\],/, '') : body)
+      response.end(address.hasNoId ? body.replace(/"fleetIds":\[.*?\],/, '') : body)
     })
     incoming.pipe(forwarded)
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   t.teardown(() => server.close().closeAllConnections())
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/cache`
-  const address: Address = { url, to: undefined, isOld: false, paths: [] }
+  const address: Address = { url, to: undefined, hasNoId: false, paths: [] }
   return address
 }
 
@@ -63,9 +63,9 @@ test('commands keep to their fleet and its members when addresses lead elsewhere
   await settle([n1.node, n2.node])
   for (const { url } of [twin, staging]) await fetch(`${url}/v1/caches/foreign/keys/a`, { method: 'PUT', body: '1' })
   const run = (line: string, seeds = one.url) => called(line.split(' '), { RINGHOLD_NODES: seeds })
-  const lead = (first: string | undefined, second: string | undefined, isOld = false) => {
+  const lead = (first: string | undefined, second: string | undefined, hasNoId = false) => {
     one.to = first
-    Object.assign(two, { to: second, isOld })
+    Object.assign(two, { to: second, hasNoId })
   }
 
   lead(n1.url, n2.url)
@@ -75,11 +75,11 @@ test('commands keep to their fleet and its members when addresses lead elsewhere
   await follower.survey([one.url], options)
 
   await t.test('a node of another fleet is left out, even if it has the name of the member', async (t) => {
-    for (const [other, isOld] of [
+    for (const [other, hasNoId] of [
       [twin, false],
       [staging, true],
     ] as const) {
-      lead(n1.url, other.url, isOld)
+      lead(n1.url, other.url, hasNoId)
       two.paths.length = 0
       for (const seeds of [one.url, `${two.url},${one.url}`]) {
         for (const command of ['caches', 'stats', 'misses', 'clients', 'members', 'ping']) {

@@ -18,5 +18,5 @@ test('stats and clients show subscribers and messages, and name no channel', asy
   const json = await cli('stats', '--json')
   t.notMatch(json, 'secret')
   const { nodes } = JSON.parse(json)
-  t.match(pubSubText([...nodes, { node: 'old' }]), /\nn1 +2 .*\nold( +-){7}$/, 'an older node has no figures')
+  t.match(pubSubText([...nodes, { node: 'n9' }]), /\nn1 +2 .*\nn9( +-){7}$/, 'a silent node has no figures')
 })

@@ -12,16 +12,9 @@ test("a restarted node's counters count from 0", async (t) => {
   t.strictSame(ratesOf(stats({ hits: 1_000 }), stats({ hits: 50 }), 1_000), { ...nothing, hits: 50 })
 })
 
-test('a node that does not report messages, such as one before its upgrade, counts as having none', async (t) => {
-  const upgraded = stats({ pubsub: { published: 4, delivered: 12 } })
-  t.strictSame(ratesOf(stats({}), upgraded, 2_000), { ...nothing, published: 2, delivered: 6 })
-  t.strictSame(ratesOf(upgraded, stats({}), 2_000), nothing)
-})
-
-test('a node of 0.5.0, which does not report denied limiter calls, counts as having none', async (t) => {
-  const old = stats({ limiterDenials: undefined })
-  t.strictSame(ratesOf(old, old, 1_000), nothing)
-  t.equal(ratesOf(old, stats({ limiterDenials: 8 }), 2_000).limiterDenials, 4)
+test('messages and denied limiter calls have rates too', async (t) => {
+  const later = stats({ pubsub: { published: 4, delivered: 12 }, limiterDenials: 8 })
+  t.strictSame(ratesOf(stats({}), later, 2_000), { ...nothing, published: 2, delivered: 6, limiterDenials: 4 })
 })
 
 test('rates of nodes add up', async (t) => {

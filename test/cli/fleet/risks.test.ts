@@ -3,10 +3,9 @@ import { summaryOf } from '#cli/commands/doctor.js'
 import { snapshotOf } from '#cli/console/fleet-snapshot.js'
 import { diagnose, type Evidence, strictFindings } from '#cli/fleet/diagnosis.js'
 import { isProblem } from '#cli/fleet/finding.js'
-import type { NodeStats } from '#cli/fleet/node-api.js'
 import { survivalOf, survivalSentences } from '#cli/fleet/survival.js'
 import { test } from '#tap'
-import { surveyOf } from './topologies.ts'
+import { statsWith, surveyOf } from './topologies.ts'
 
 /** One node: its placement, and changes to its statistics. */
 type Row = { readonly machine?: string | undefined; readonly zone?: string; readonly weight?: number } & Record<
@@ -20,8 +19,10 @@ function fleetOf(rows: readonly Row[], copies = 2): Evidence {
   })
   const facts = { fleet: 'test', ringSeed: 7, copies, tokens: 16_384, members }
   const ring = ringOf(facts).checksum
-  const idle = { entries: 100, bytes: 10, memoryBytesMax: 100, uptimeMs: 60_000, caches: {}, copies: {} }
-  const stats = rows.map((row, at) => ({ ...idle, node: `n${at + 1}`, placement: row, ...row }) as unknown as NodeStats)
+  const idle = { entries: 100, bytes: 10, memoryBytesMax: 100, uptimeMs: 60_000, caches: {} }
+  const stats = rows.map((row, at) =>
+    statsWith({ ...idle, node: `n${at + 1}`, placement: { machineBytes: 2 ** 40, ...row }, ...row }),
+  )
   return {
     survey: surveyOf(
       members.map((each) => ({ ...each, target: each, silence: undefined, view: { ...facts, ring, node: each.name } })),
@@ -135,7 +136,6 @@ test('nodes that may together use more memory than their machine has are a notic
     ['containers of one host', times(2, node(700, undefined, 'x')), ['n1,n2']],
     ['a system without boot IDs', times(2, node(700, 'a')), ['n1,n2']],
     ['unknown machines', times(2, node(700)), []],
-    ['older nodes', times(2, { machine: 'a', memoryBytesMax: 700 * MiB }), []],
     ['the default local fleet', times(5, node(256, 'localhost', 'x')), []],
     ['the defaults of Compose', times(5, node(250, undefined, 'x')), []],
     ['a local fleet with more memory', times(5, node(257, 'localhost', 'x')), ['n1,n2,n3,n4,n5']],

@@ -22,7 +22,7 @@ function probedPort(instance: string, env: Record<string, string> = {}): number 
   return probed
 }
 
-test('the instances 1 to 9 keep the names, zones and ports of the unit that 0.7.0 printed', async (t) => {
+test('the instances 1 to 9 get their names, zones and ports from their number', async (t) => {
   for (const digit of '123456789')
     t.strictSame(dryStart(digit).env, {
       RINGHOLD_NAME: `cache-a-${digit}`,

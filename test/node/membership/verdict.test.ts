@@ -93,7 +93,7 @@ const forwarded = {
   side: met(),
 }
 const forwardedWith = (changes: Partial<Contact>) => ({ ...forwarded, contact: { ...forwarded.contact, ...changes } })
-const fromOldPeer = { side: undefined, estimate: larger }
+const withoutSide = { side: undefined, estimate: larger }
 const resumed = { own: sideOf(0, 'c'), hasDropped: true }
 
 test('only the smaller side of a long partition drops its entries', async (t) => {
@@ -124,12 +124,16 @@ test('only the smaller side of a long partition drops its entries', async (t) =>
     ['it knew this node briefly', { ...reports(1), ...sender({ wasKnownToThisSide: false }) }, 'sender-was-paused'],
     ['it lost this node just now, and another long ago', contact({ selfReportedMs: 1 }), 'sender-was-paused'],
 
-    ['an old peer from a larger side', fromOldPeer, 'smaller-than-estimate'],
-    ['an old peer from a smaller side', { ...fromOldPeer, estimate: smaller }, 'not-smaller-than-estimate'],
-    ['an old peer after the drop', { ...fromOldPeer, estimate: undefined }, 'not-smaller-than-estimate'],
+    ['a message without a side from a larger side', withoutSide, 'smaller-than-estimate'],
     [
-      'an old peer that never missed this node',
-      { ...fromOldPeer, ...contact({ selfReportedMs: 0 }) },
+      'a message without a side from a smaller side',
+      { ...withoutSide, estimate: smaller },
+      'not-smaller-than-estimate',
+    ],
+    ['a message without a side after the drop', { ...withoutSide, estimate: undefined }, 'not-smaller-than-estimate'],
+    [
+      'a message without a side that never missed this node',
+      { ...withoutSide, ...contact({ selfReportedMs: 0 }) },
       'not-reported-dead',
     ],
 

@@ -173,7 +173,7 @@ test("a script that fails for lack of a part of Redis' Lua is refused under that
   for (const [source, refusal] of rows) t.equal(refusalOf(source), refusal, source)
 })
 
-test('a coordinator returns refusal codes, also for a program with the unused flags of version 0.5.0', async (t) => {
+test('a coordinator returns refusal codes, also for a program with unused flags', async (t) => {
   const settings = { replyBytesMax: 999, valueBytesMax: 1, defaultTtlMs: undefined, protocol: 2, cache: 'c' } as const
   const append = { request: new Request(Buffer.from('APPENDkvv'), 0, [0, 6, 6, 7, 7, 9]), from: 2, to: 3 }
   const withoutField = { request: new Request(Buffer.from('HGETk'), 0, [0, 4, 4, 5]), from: 2, to: 2 }

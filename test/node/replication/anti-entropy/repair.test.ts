@@ -64,7 +64,7 @@ test('an applied pull of a busy token counts although the replica keeps regainin
   t.ok(peers.runUntil(isRepairedUnderWrites, 5_000))
 })
 
-test('a replica lists an unapplied ring token only if the coordinator asks, which version 0.10.0 does not', async (t) => {
+test('a replica lists an unapplied ring token only if the coordinator asks', async (t) => {
   const { peers, missed } = withMissedKey()
   const { token } = peers.place(missed)
   const request = { type: 'compare', digests: [{ token, ...peers.node('a').store.digest(token) }] } as const

@@ -503,7 +503,7 @@ test('the replies of its writes fill a draft, even if they are not saved for ret
   t.strictSame(requests(), ['patch', 'patch', 'patch', 'patch'])
 })
 
-test('a patch is marked by the top bit of its size, as nodes of version 0.5.0 expect', async (t) => {
+test('a patch is marked by the top bit of its size', async (t) => {
   const { net, write, run } = fleet()
   net.sent.length = 0
   run(write(increment))

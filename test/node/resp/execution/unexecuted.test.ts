@@ -1,4 +1,4 @@
-/** Tests the translation of outcomes that hand a command back. Their bytes are those of version 0.5.0. */
+/** Tests the translation of outcomes that hand a command back. Their bytes are part of the peer protocol. */
 import type { Outcome } from '@ringhold/sdk/internal/protocol'
 import { Unexecuted } from '#node/operations/wire/program.js'
 import { late } from '#node/replication/commands/late-writes.js'
