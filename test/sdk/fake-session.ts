@@ -7,6 +7,7 @@ import {
   frameFlags,
   frameTypes,
   isCommand,
+  isOperation,
   keyPath,
   type Limits,
   Names,
@@ -33,6 +34,7 @@ export interface SessionHost {
   readonly limits: Limits
   /** The capability bits that the node announces in its handshake. */
   readonly knows: number
+  readonly refusesBatches: boolean
   topology(): { readonly ring: string }
   take(exchange: Exchange): void
 }
@@ -51,6 +53,8 @@ interface Received {
   readonly sequence: number
   /** The ID of the lease that the command requests, or 0. */
   readonly lease: number
+  /** The request of a typed operation, or undefined for another command. */
+  readonly request: Uint8Array | undefined
 }
 
 type Answer = Outcome | RingholdError
@@ -105,10 +109,7 @@ export class Exchange {
 
   /** Returns the encoded reply without sending it. */
   bytesOf(answer: Answer): Uint8Array {
-    const writer = new FrameWriter()
-    if (answer instanceof RingholdError) writeError(writer, this.#id, answer)
-    else writeOutcome(writer, this.#id, answer)
-    return writer.take()
+    return answerFrameOf(this.#id, answer)
   }
 
   /** Sends raw bytes to the client. */
@@ -161,19 +162,20 @@ export class FakeSession {
    * first command refuses the whole batch, and that of a later one ends the batch early.
    */
   #runBatch(batch: Received): void {
-    const { cache, key, value } = batch.command as Command & { value: Uint8Array }
     const whole = new Exchange(this, batch)
-    const reader = new FrameReader(readerOptions)
-    reader.feed(value.subarray(keyBatchHeadBytes))
-    const result = [Uint8Array.of(1)] as Uint8Array[]
-    const end = () =>
-      whole.answer({ type: 'hit', value: Buffer.concat(result), contentType: '', version: 0, copies: 1 })
+    if (this.#node.refusesBatches) {
+      whole.answer(new RingholdError('RINGHOLD_VALUE_TOO_LARGE'))
+      return
+    }
+    const parts = commandsOfBatch(batch.command)
+    const result: Uint8Array[] = []
+    const end = () => whole.answer(batchOutcomeOf(result))
     const run = (index: number): void => {
-      if (!reader.next()) {
+      const part = parts[index]
+      if (part === undefined) {
         end()
         return
       }
-      const { id, command } = readReceived(reader)
       const answer = (answer: Answer): void => {
         if (!isRefusal(answer)) {
           result.push(exchange.bytesOf(answer))
@@ -181,7 +183,7 @@ export class FakeSession {
         } else if (index === 0) whole.answer(answer)
         else end()
       }
-      const exchange = new Exchange(this, { ...batch, id, command: { ...command, cache, key } }, { index, answer })
+      const exchange = new Exchange(this, { ...batch, id: part.id, command: part.command }, { index, answer })
       this.#node.take(exchange)
     }
     run(0)
@@ -214,12 +216,37 @@ export class FakeSession {
   }
 }
 
+export function commandsOfBatch(batch: Command): Received[] {
+  const { cache, key, value } = batch as Command & { value: Uint8Array }
+  const reader = new FrameReader(readerOptions)
+  reader.feed(value.subarray(keyBatchHeadBytes))
+  const parts: Received[] = []
+  while (reader.next()) {
+    const part = readReceived(reader)
+    parts.push({ ...part, command: { ...part.command, cache, key } })
+  }
+  return parts
+}
+
+/** Returns the outcome of a key batch whose executed commands have these responses. */
+export function batchOutcomeOf(frames: readonly Uint8Array[]): Outcome {
+  return { type: 'hit', value: Buffer.concat([Uint8Array.of(1), ...frames]), contentType: '', version: 0, copies: 1 }
+}
+
+export function answerFrameOf(id: number, answer: Answer): Uint8Array {
+  const writer = new FrameWriter()
+  if (answer instanceof RingholdError) writeError(writer, id, answer)
+  else writeOutcome(writer, id, answer)
+  return writer.take()
+}
+
 function readReceived(reader: FrameReader): Received {
   const { id, flags, at } = reader
-  const { sequence, lease } = new CommandView().read(reader, new Names())
+  const { sequence, lease, value } = new CommandView().read(reader, new Names())
+  const request = isOperation(reader.type) ? value : undefined
   reader.at = at
   const { key, ...rest } = readCommand(reader, new Names())
-  return { id, flags, sequence, lease, command: { ...rest, key: Buffer.from(key).toString() } as Command }
+  return { id, flags, sequence, lease, request, command: { ...rest, key: Buffer.from(key).toString() } as Command }
 }
 
 /** Returns whether an answer is about the node or the route, and not the result of a command. */

@@ -8,7 +8,8 @@ import {
   flexibleRateLimiter,
   nestThrottlerStorage,
 } from '#sdk/adapters/rate-limit.js'
-import type { Cache, RingholdError } from '#sdk/index.js'
+import type { Cache, RingholdError, RingholdOptions } from '#sdk/index.js'
+import { lockType } from '#sdk/protocol/lock.js'
 import { type Test, test } from '#tap'
 import { sampledRuns } from '../../sample.ts'
 import { seed } from '../../seed.ts'
@@ -17,8 +18,16 @@ import { type VirtualClient, virtualClient } from './virtual-client.ts'
 
 const codesOf = <T>(calls: Ended<T>[]) => [...new Set(calls.map(({ error }) => error?.code))]
 const windowMs = 3_600_000
-/** A write that needs a round trip of its own. */
-const write = (cache: Cache, timeoutMs?: number) => cache.set('hot', 1, { ifAbsent: true, timeoutMs })
+/** A write that needs a round trip of its own. Like that of a lock, it can neither be pipelined nor join a key batch. */
+const write = (cache: Cache, timeoutMs?: number) =>
+  cache.set('hot', '1', { ifAbsent: true, contentType: lockType, timeoutMs })
+
+/** Returns a client whose node stops each key batch after one command, so that batches cannot save a limiter's key. */
+async function withShortBatches(options?: Partial<RingholdOptions>): Promise<VirtualClient> {
+  const run = await virtualClient(options)
+  run.node.batchLengthMax = 1
+  return run
+}
 
 /** Runs a task after `ms`, and resolves with its result. It does not let time pass. */
 function after<T>({ time }: VirtualClient, ms: number, task: () => Promise<T>): Promise<T> {
@@ -197,7 +206,7 @@ test('a busy key keeps completing calls when its round trip becomes five times a
 })
 
 test('with round trips of 10 to 30 ms, a busy key completes calls, and its limiter denies the rest', async (t) => {
-  const run = await virtualClient({ failOpen: true })
+  const run = await withShortBatches({ failOpen: true })
   const limiter = run.client.limiter('api', { limit: 100, periodMs: windowMs })
   const roundTripsMs = fc.sample(fc.noBias(fc.integer({ min: 10, max: 30 })), { seed, numRuns: 2_000 })
   const flood = offer(run, 2_000, 5, (at) => {
@@ -288,7 +297,7 @@ const limiters: Record<string, (cache: Cache) => (at: number) => Promise<boolean
 
 for (const [name, create] of Object.entries(limiters)) {
   test(`with failOpen, a flood is denied while the node answers, and allowed in an outage (${name})`, async (t) => {
-    const run = await virtualClient({ failOpen: true })
+    const run = await withShortBatches({ failOpen: true })
     const request = create(run.client)
     // The touches keep the limiter's calls from sharing round trips.
     const touches = offer(run, 1_100, 7, () => run.client.touch('rate-limit:ada', { ttlMs: windowMs }))
@@ -306,7 +315,7 @@ for (const [name, create] of Object.entries(limiters)) {
 
 for (const pauseMs of [600, 1_950]) {
   test(`with failOpen, a limiter allows the calls whose time a pause of ${pauseMs} ms has used up`, async (t) => {
-    const run = await virtualClient({ failOpen: true })
+    const run = await withShortBatches({ failOpen: true })
     const limiter = run.client.limiter('api', { limit: 100, periodMs: windowMs })
     run.node.pausedUntilMs = pauseMs
     const touches = offer(run, 30, 0, (at) => run.client.touch('api:ada', { ttlMs: windowMs + at }))
@@ -322,7 +331,7 @@ for (const pauseMs of [600, 1_950]) {
 
 for (const losses of [0, 1]) {
   test(`with failOpen, a limiter allows when stuck calls fill the in-flight limit (${losses} lost)`, async (t) => {
-    const run = await virtualClient({ failOpen: true, inFlightMax: 50, hedgeAfterMs: 0 })
+    const run = await withShortBatches({ failOpen: true, inFlightMax: 50, hedgeAfterMs: 0 })
     const limiter = run.client.limiter('api', { limit: 100, periodMs: windowMs })
     const consume = (at: number) => limiter.consume('ada', { cost: 1 + (at % 2) })
     Object.assign(run.node, { losses, stuckKey: 'stuck' })
@@ -338,7 +347,7 @@ for (const losses of [0, 1]) {
 }
 
 test('with failOpen, a flooded limiter allows for one timeout after a failed attempt, and then denies', async (t) => {
-  const run = await virtualClient({ failOpen: true })
+  const run = await withShortBatches({ failOpen: true })
   const limiter = run.client.limiter('api', { limit: 100, periodMs: windowMs })
   run.time.after(4_000, () => Object.assign(run.node, { losses: 1 }))
   const calls = await run.time.until(offer(run, 1_600, 5, (at) => limiter.consume('ada', { cost: 1 + (at % 3) })))
@@ -350,7 +359,7 @@ test('with failOpen, a flooded limiter allows for one timeout after a failed att
 })
 
 test('a limiter that is too busy rejects without failOpen, and with it denies for a second', async (t) => {
-  const run = await virtualClient()
+  const run = await withShortBatches()
   const limiter = run.client.limiter('api', { limit: 100, periodMs: windowMs })
   const flood = offer(run, 800, 5, (at) => limiter.consume('ada', { cost: 1 + (at % 3) }))
   const requests = offer(run, 400, 10, () => limiter.consume('ada', { cost: 4, failOpen: true }))
@@ -366,7 +375,7 @@ test('a limiter that is too busy rejects without failOpen, and with it denies fo
 
 for (const pauseMs of [400, 700, 1_500]) {
   test(`with failOpen, calls that share round trips are never denied after a pause of ${pauseMs} ms`, async (t) => {
-    const run = await virtualClient({ failOpen: true, timeoutMs: 300 })
+    const run = await withShortBatches({ failOpen: true, timeoutMs: 300 })
     const limiter = run.client.limiter('api', { limit: 1_000_000, periodMs: windowMs })
     run.node.roundTripMs = 30
     run.time.after(500, () => Object.assign(run.node, { pausedUntilMs: 500 + pauseMs, losses: 1 }))
@@ -383,7 +392,7 @@ async function floodWith<T>(run: VirtualClient, request: () => Promise<T>): Prom
 }
 
 test('the denial of a busy key starts no block in rate-limiter-flexible', async (t) => {
-  const run = await virtualClient({ failOpen: true })
+  const run = await withShortBatches({ failOpen: true })
   const Limiter = flexibleRateLimiter<{ consume(key: string): Promise<unknown> }>(run.client, flexible)
   const blocks = { blockDuration: 600, inMemoryBlockOnConsumed: 10_001, inMemoryBlockDuration: 600 }
   const limiter = new Limiter({ points: 10_000, duration: 3_600, keyPrefix: 'rate-limit', ...blocks })
@@ -392,7 +401,7 @@ test('the denial of a busy key starts no block in rate-limiter-flexible', async 
 })
 
 test('denials whose refunds never come do not swallow a later refund in express-rate-limit', async (t) => {
-  const run = await virtualClient({ failOpen: true })
+  const run = await withShortBatches({ failOpen: true })
   const store = expressRateLimitStore(run.client)
   store.init({ windowMs, skipFailedRequests: true })
   const flood = await floodWith(run, () => store.increment('ada'))
@@ -402,4 +411,13 @@ test('denials whose refunds never come do not swallow a later refund in express-
   const increments = t.capture(run.client, 'increment', run.client.increment)
   await run.time.until(store.decrement('ada'))
   t.equal(increments().length, 1)
+})
+
+test('key batches serve a flood of conflicting writes that would exceed the capacity of the key', async (t) => {
+  const run = await virtualClient()
+  const limiter = run.client.limiter('rate-limit', { limit: 100, periodMs: windowMs })
+  const flood = await floodWith(run, () => limiter.consume('ada'))
+  t.equal(failed(flood).length, 0)
+  t.equal(flood.filter(({ value }) => value?.allowed).length, 100)
+  t.ok(Math.max(...flood.map(({ tookMs }) => tookMs)) <= 2 * run.node.roundTripMs)
 })

@@ -3,14 +3,14 @@
  * node, it answers a retried write with the outcome of its first execution.
  */
 
-import { ackOf, allCapabilities, type Command, conditionOf, type Outcome, RingholdError } from '#sdk/protocol/index.js'
+import { ackOf, type Command, conditionOf, type Outcome, RingholdError } from '#sdk/protocol/index.js'
 import type { Test } from '#tap'
 import { fakeFleet } from '../fake-fleet.ts'
 import type { Exchange } from '../fake-session.ts'
 
 export type Fault = 'none' | 'refuse'
 
-export async function unreliableNode(t: Test, knows = allCapabilities) {
+export async function unreliableNode(t: Test, refusesBatches = false) {
   const fake = (await fakeFleet(t, 1)).node('node-1')
   const numbers = new Map<string, number>()
   const outcomes = new Map<string, Outcome | RingholdError>()
@@ -60,7 +60,7 @@ export async function unreliableNode(t: Test, knows = allCapabilities) {
     return outcome
   }
 
-  fake.knows = knows
+  fake.refusesBatches = refusesBatches
   fake.onCommand = (exchange) => {
     if (untilCut-- === 0) {
       isCut = true

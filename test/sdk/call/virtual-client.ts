@@ -1,9 +1,18 @@
 /** Runs the real client in virtual time, against a scripted node in place of its connections. */
 import { Cache } from '#sdk/cache.js'
+import { isBatch } from '#sdk/call/key-order.js'
 import { clientStateOf } from '#sdk/client-state.js'
 import { Engine } from '#sdk/engine.js'
 import { type RingholdOptions, settingsOf } from '#sdk/options.js'
-import { allCapabilities, capabilities, type Outcome, RingholdError, ringOf } from '#sdk/protocol/index.js'
+import {
+  allCapabilities,
+  type Command,
+  type Outcome,
+  RingholdError,
+  readOperation,
+  ringOf,
+  typedOf,
+} from '#sdk/protocol/index.js'
 import { resultTags } from '#sdk/protocol/operation-result.js'
 import { seedOfFleet } from '#sdk/ring/index.js'
 import type { Attempt } from '#sdk/transport/attempt.js'
@@ -11,15 +20,18 @@ import type { Connection, TopologyAnswer } from '#sdk/transport/connection.js'
 import { seed } from '../../seed.ts'
 import { seededRandom } from '../../sim/random.ts'
 import { VirtualTime } from '../../sim/sdk/virtual-time.ts'
+import { answerFrameOf, batchOutcomeOf, commandsOfBatch } from '../fake-session.ts'
 
-/** A node without key batches that answers each command after a round trip. Its limiters have 100 tokens, and gain none. */
+/** A node that answers each command or key batch after a round trip. Its limiters have 100 tokens, and gain none. */
 export class ScriptedNode implements Connection {
   readonly url = 'http://127.0.0.1:1'
-  readonly capabilities = allCapabilities & ~capabilities.keyBatches
+  readonly capabilities = allCapabilities
   readonly isPinged = false
   roundTripMs = 20
   /** How long the node needs for each command. It executes them in order. */
   commandMs = 0
+  /** The node stops a key batch after this many commands, as at its work limit. */
+  batchLengthMax = Number.POSITIVE_INFINITY
   #busyUntilMs = 0
   /** The node executes nothing before this time. */
   pausedUntilMs = 0
@@ -53,7 +65,7 @@ export class ScriptedNode implements Connection {
     if (!willExpire) this.#busyUntilMs = Math.max(this.#busyUntilMs, time.nowMs) + this.commandMs
     time.after(Math.max(this.roundTripMs / 2, Math.max(this.pausedUntilMs, this.#busyUntilMs) - time.nowMs), () => {
       const isExpired = sequence !== 0 && time.nowMs > sentMs + leftMs
-      const outcome = isExpired ? undefined : this.#execute(attempt)
+      const outcome = isExpired ? undefined : this.#answer(attempt.command as Command)
       time.after(this.roundTripMs / 2, () => {
         const error = new RingholdError('RINGHOLD_TIMEOUT', { executed: 'no' })
         if (attempt.isCancelled) attempt.answeredLate?.(isExpired ? error : undefined)
@@ -63,7 +75,14 @@ export class ScriptedNode implements Connection {
     })
   }
 
-  #execute({ command }: Attempt): Outcome {
+  #answer(command: Command): Outcome {
+    if (!isBatch(command)) return this.#execute(command, typedOf(command)?.request)
+    const parts = commandsOfBatch(command).slice(0, this.batchLengthMax)
+    return batchOutcomeOf(parts.map(({ id, command, request }) => answerFrameOf(id, this.#execute(command, request))))
+  }
+
+  /** `request` is that of a typed operation, which is always a limiter's. */
+  #execute(command: Command, request: Uint8Array | undefined): Outcome {
     const key = command.key as string
     const number = this.numbers.get(key) ?? 0
     const written = { version: this.#ids, copies: 1 }
@@ -74,8 +93,8 @@ export class ScriptedNode implements Connection {
     }
     if (command.type === 'delete') return { type: 'deleted', ...written }
     if (command.type !== 'set' && command.type !== 'get') return { type: 'miss' }
-    if (command.typed === undefined) return command.type === 'get' ? { type: 'miss' } : { type: 'created', ...written }
-    const { cost } = command.typed.operation as { cost: number }
+    if (request === undefined) return command.type === 'get' ? { type: 'miss' } : { type: 'created', ...written }
+    const { cost } = readOperation(request, 0, request.length).head as { cost: number }
     const isAllowed = number + Math.max(cost, 1) <= 100
     if (isAllowed) this.numbers.set(key, number + cost)
     const value = Buffer.alloc(25)
