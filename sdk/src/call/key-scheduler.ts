@@ -4,8 +4,7 @@
  * call may be sent, and recovery.ts decides where to.
  */
 import type { Endpoint } from '../fleet/fleet.ts'
-import type { Routes } from '../fleet/router.ts'
-import { type Command, capabilities, type Outcome, type RingholdError, unpackTags } from '../protocol/index.ts'
+import { type Command, type Outcome, type RingholdError, unpackTags } from '../protocol/index.ts'
 import { soon } from '../time/timers.ts'
 import { type AttemptFailure, cancel } from '../transport/attempt.ts'
 import { isExcused } from './blame.ts'
@@ -50,10 +49,7 @@ export class KeyScheduler {
     if (this.#queues.size > 0 && !call.settings.skipsQueue && this.#queues.has(keyIdOf(call.command))) return true
     if (call.previous === undefined) return false
     if (mustWait(call)) return true
-    if (!isSlowIfPipelined(call) || !this.#needsPeer(call.command)) return false
-    // Before the handshake, expect key batches. If the node has none, the calls are pipelined after the first replies.
-    const isUnknown = this.#parts.fleet.coordinatorOf(call.command.key)?.connection.capabilities === 0
-    return isUnknown || this.#acceptsBatches(call.command)
+    return isSlowIfPipelined(call) && this.#needsPeer(call.command) && this.#isRoutable(call.command)
   }
 
   /** Puts a call into its key's queue, at the place of its number, and resolves when it leaves that. */
@@ -216,7 +212,7 @@ export class KeyScheduler {
     if (members.length === 0) return undefined
     const { queue, number } = members.at(-1) as Delivery
     if (queue === undefined || this.#parts.lateDeletes.precedes(command, number)) return undefined
-    if (!this.#acceptsBatches(command)) return void queue.capacity.batchEnded(0)
+    if (!this.#isRoutable(command)) return void queue.capacity.batchEnded(0)
     const token = this.#parts.fleet.tokenOf(command.key)
     const call = this.#newBatch(members)
     for (const each of [...members, call]) this.track(each, token)
@@ -235,20 +231,9 @@ export class KeyScheduler {
     return ring?.members.length !== 1 && !(ring?.ownersPerToken === 1 && isDirect)
   }
 
-  /**
-   * Returns whether the node that gets a key's commands accepts batches, and no node to which a retry could go is known
-   * to refuse them. Starts the handshakes that are missing for this.
-   */
-  #acceptsBatches({ key }: Command): boolean {
-    const { fleet } = this.#parts
-    const accepts = (announced = 0) => (announced & capabilities.keyBatches) !== 0
-    if (!accepts(fleet.coordinatorOf(key)?.connection.capabilities)) return false
-    if (fleet.gateway !== undefined) return true
-    return (fleet.routes as Routes).ring.owners(fleet.tokenOf(key)).every((name) => {
-      const connection = fleet.node(name)?.connection
-      if (connection?.capabilities === 0) void connection.handshake()
-      return !connection?.capabilities || accepts(connection.capabilities)
-    })
+  /** Returns whether a key's calls may form a batch. They do not before the first topology, or during an outage. */
+  #isRoutable({ key }: Command): boolean {
+    return this.#parts.fleet.coordinatorOf(key) !== undefined
   }
 
   /** Returns the route on which a call got its response, or undefined if queued calls cannot safely reuse it. */

@@ -4,15 +4,7 @@ import { isBatch } from '#sdk/call/key-order.js'
 import { clientStateOf } from '#sdk/client-state.js'
 import { Engine } from '#sdk/engine.js'
 import { type RingholdOptions, settingsOf } from '#sdk/options.js'
-import {
-  allCapabilities,
-  type Command,
-  type Outcome,
-  RingholdError,
-  readOperation,
-  ringOf,
-  typedOf,
-} from '#sdk/protocol/index.js'
+import { type Command, type Outcome, RingholdError, readOperation, ringOf, typedOf } from '#sdk/protocol/index.js'
 import { resultTags } from '#sdk/protocol/operation-result.js'
 import { seedOfFleet } from '#sdk/ring/index.js'
 import type { Attempt } from '#sdk/transport/attempt.js'
@@ -25,7 +17,6 @@ import { answerFrameOf, batchOutcomeOf, commandsOfBatch } from '../fake-session.
 /** A node that answers each command or key batch after a round trip. Its limiters have 100 tokens, and gain none. */
 export class ScriptedNode implements Connection {
   readonly url = 'http://127.0.0.1:1'
-  readonly capabilities = allCapabilities
   readonly isPinged = false
   roundTripMs = 20
   /** How long the node needs for each command. It executes them in order. */
@@ -119,7 +110,6 @@ export class ScriptedNode implements Connection {
   ping(): void {}
   reportSilent(): void {}
   exchange = (): Promise<never> => Promise.reject(new Error('the scripted node has no HTTP routes'))
-  async handshake(): Promise<void> {}
   async close(): Promise<void> {}
   async destroy(): Promise<void> {}
 }
