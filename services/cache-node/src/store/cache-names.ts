@@ -30,6 +30,8 @@ export interface CacheState {
 }
 
 export class CacheNames {
+  /** The existing caches that have reserved memory. Every eviction visits them. */
+  reserved: readonly CacheState[] = []
   readonly #byName = new Map<string, CacheState>()
   readonly #byId: (CacheState | undefined)[] = [undefined]
   readonly #free: number[] = []
@@ -43,6 +45,7 @@ export class CacheNames {
   reserve(reservedByCache: ReadonlyMap<string, number>): void {
     this.#reservedByCache = reservedByCache
     for (const state of this.#byName.values()) state.reservedBytes = reservedByCache.get(state.name) ?? 0
+    this.reserved = [...this.#byName.values()].filter(({ reservedBytes }) => reservedBytes > 0)
   }
 
   find(name: string): CacheState | undefined {
@@ -70,6 +73,7 @@ export class CacheNames {
     const state = { id, name, checksum: cacheChecksumOf(name), reservedBytes, ...counts, ...invalidations }
     this.#byId[id] = state
     this.#byName.set(name, state)
+    if (reservedBytes > 0) this.reserved = [...this.reserved, state]
     return state
   }
 
@@ -87,6 +91,7 @@ export class CacheNames {
       this.#byName.delete(name)
       this.#byId[id] = undefined
       this.#free.push(id)
+      if (state.reservedBytes > 0) this.reserved = this.reserved.filter((other) => other !== state)
     }
   }
 

@@ -12,7 +12,7 @@ import type { ByteRange } from '@ringhold/sdk/ring'
 import { CacheNames, type CacheState } from './cache-names.ts'
 import { Digests, keyChecksum } from './digests.ts'
 import { DroppedTokens } from './dropped-tokens.ts'
-import { cacheBitOf, Reservations } from './eviction/reservations.ts'
+import { cacheBitOf, Reservations, reservedBitOf, unreservedBit } from './eviction/reservations.ts'
 import { HashIndex, tagOf } from './hash-index.ts'
 import { KeyHash } from './key-hash.ts'
 import { Compaction } from './memory/compaction.ts'
@@ -94,10 +94,15 @@ export class EntryTable {
 
   /** Replaces the bytes that are reserved for each cache. It also applies to the entries that are already stored. */
   reserve(reservedByCache: ReadonlyMap<string, number>): void {
-    this.reservations.replace(reservedByCache)
-    // A cache's bit in the segments' masks depends on its reservation. Set all bits, so that eviction skips no segment.
-    // The cursors correct each mask when they read the segment.
-    this.segments.cacheMasks.fill(0xffff_ffff)
+    const { names, segments } = this
+    const before = names.reserved
+    names.reserve(reservedByCache)
+    // A cache's bit in the segments' masks changes when it gains or loses its reservation. Add the new bit wherever the
+    // old one is set. The cursors correct each mask when they read the segment.
+    for (const cache of before)
+      if (cache.reservedBytes === 0) segments.copyCacheBit(reservedBitOf(cache), unreservedBit)
+    for (const cache of names.reserved)
+      if (!before.includes(cache)) segments.copyCacheBit(unreservedBit, reservedBitOf(cache))
     for (const log of this.logs) log.cursor.rewind()
   }
 

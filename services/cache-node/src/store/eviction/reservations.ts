@@ -11,7 +11,7 @@ import type { CacheFilter } from '../memory/log-cursor.ts'
  * The mask bit shared by all caches without reserved memory. Each memory segment has a bit mask that records which
  * caches have entries in the segment.
  */
-const unreservedBit = 1
+export const unreservedBit = 1
 /**
  * The number of mask bits for caches with reserved memory. Each memory segment has a bit mask that records which caches
  * have entries in the segment. Two caches may share a bit, which only slows down eviction scans.
@@ -22,8 +22,13 @@ const reservedBitCount = 30
  * Returns the bit that stands for a cache in `Segments.cacheMasks`, the bit masks that record which caches have
  * entries in each segment.
  */
-export function cacheBitOf({ id, reservedBytes }: CacheState): number {
-  return reservedBytes === 0 ? unreservedBit : 2 << (id % reservedBitCount)
+export function cacheBitOf(cache: CacheState): number {
+  return cache.reservedBytes === 0 ? unreservedBit : reservedBitOf(cache)
+}
+
+/** Returns the bit that stands for a cache while it has reserved memory. */
+export function reservedBitOf({ id }: CacheState): number {
+  return 2 << (id % reservedBitCount)
 }
 
 /** Returns whether a non-empty cache uses no more memory than its reserved share. */
@@ -52,17 +57,10 @@ export class Reservations implements CacheFilter {
   /** The bytes of all entries that memory reservations protect from eviction. */
   bytes = 0
   readonly #names: CacheNames
-  #caches: readonly string[] = []
   #exempt: CacheState | undefined
 
   constructor(names: CacheNames) {
     this.#names = names
-  }
-
-  /** Replaces all reservations. `reservedByCache` maps each cache name to its reserved bytes. */
-  replace(reservedByCache: ReadonlyMap<string, number>): void {
-    this.#names.reserve(reservedByCache)
-    this.#caches = [...reservedByCache].filter(([, bytes]) => bytes > 0).map(([name]) => name)
   }
 
   /**
@@ -76,9 +74,8 @@ export class Reservations implements CacheFilter {
     this.ownBytes = 0
     this.replicaEntries = 0
     this.bytes = 0
-    for (const name of this.#caches) {
-      const cache = this.#names.find(name)
-      if (cache === undefined || cache.entries === 0) continue
+    for (const cache of this.#names.reserved) {
+      if (cache.entries === 0) continue
       if (this.#protects(cache)) {
         const own = cache.entries - cache.replicas
         this.ownEntries += own
@@ -104,9 +101,8 @@ export class Reservations implements CacheFilter {
    */
   bytesKeptFrom(writer: CacheState, indexBytesPerEntry: number): number {
     let bytes = 0
-    for (const name of this.#caches) {
-      const cache = this.#names.find(name)
-      if (cache === undefined || cache === writer || cache.bytes === 0) continue
+    for (const cache of this.#names.reserved) {
+      if (cache === writer || cache.bytes === 0) continue
       bytes += (cache.bytes + cache.entries * indexBytesPerEntry) * Math.min(1, cache.reservedBytes / cache.bytes)
     }
     return bytes

@@ -137,6 +137,12 @@ export class Segments {
     return this.#limit - this.#taken
   }
 
+  /** Sets the bit `to` in every cache mask that has the bit `from`. */
+  copyCacheBit(from: number, to: number): void {
+    for (const [segment, mask] of this.cacheMasks.entries())
+      if ((mask & from) !== 0) this.cacheMasks[segment] = mask | to
+  }
+
   /** Allocates a memory segment. If the segment limit has been reached, it uses the small reserve above the limit. */
   allocate(): number {
     const segment = this.#free.pop() ?? this.#touchFresh()
