@@ -58,13 +58,20 @@ test('a node reloads its caches file', async (t) => {
   })
 
   await t.test('a new memory share protects the entries that the cache already has', async (t) => {
-    await redis.one('SET kept 1')
-    await change({ default: { memoryShare: 0.2 } })
     const body = new Uint8Array(1_000_000)
-    for (let key = 0; key < 20; key++)
-      await (await fetch(`${node.clientUrl}/v1/caches/files/keys/${key}`, { method: 'PUT', body })).text()
+    const fill = async (cache: string, count: number): Promise<void> => {
+      for (let key = 0; key < count; key++) {
+        const url = `${node.clientUrl}/v1/caches/${cache}/keys/${key}`
+        await (await fetch(url, { method: 'PUT', body })).text()
+        if (cache === 'files') await (await fetch(url)).arrayBuffer()
+      }
+    }
+    // These entries exceed a default share.
+    await fill('kept', 3)
+    await change({ kept: { memoryShare: 0.2 } })
+    await fill('files', 30)
     t.ok(node.store.evictions > 0)
-    t.equal(await redis.one('GET kept'), '1')
+    t.match(await stats(), { caches: { kept: { entries: 3 } } })
   })
 
   await t.test('a refused file changes nothing, and the statistics say why until it is corrected', async (t) => {

@@ -83,10 +83,10 @@ for (const { bytesMax, segmentBytes } of [
 test('the index frees its segments when large values replace tiny ones', async (t) => {
   const segmentBytes = 2 ** 15
   const client = new Client(4 * mebibyte, segmentBytes)
-  for (let key = 0; key < 125_000; key++) client.write(placeOf('tiny', key), 0)
+  for (let key = 0; key < 125_000; key++) client.write(placeOf('default', 100 + key), 0)
   t.ok(client.store.stats(0).bytesByKind.index > mebibyte)
   for (let key = 0; key < 100; key++) {
-    const place = placeOf('files', key)
+    const place = placeOf('default', key)
     client.write(place, key % 50 === 0 ? 2 * mebibyte : 100_000)
     for (let read = 0; read < 3; read++) client.read(place)
   }

@@ -75,7 +75,7 @@ export interface ByteStoreOptions {
   readonly secret: readonly [number, number]
   /** The initial reading of the monotonic clock, in milliseconds. */
   readonly now: number
-  /** The fraction of `bytesMax` that is reserved for each named cache. Default: no reservations. */
+  /** The fraction of `bytesMax` that is reserved for each named cache. For the others, see eviction/shares.ts. */
   readonly shares?: ReadonlyMap<string, number> | undefined
   /** Called with the size of each value that the store copies into new memory. */
   readonly onAllocate?: (bytes: number) => void
@@ -137,10 +137,9 @@ export class ByteStore {
     this.setShares(shares)
   }
 
-  /** Replaces the fractions of the memory that are reserved for each cache. The change itself evicts nothing. */
+  /** Replaces the configured fractions of the memory that caches have reserved. The change itself evicts nothing. */
   setShares(shares: ReadonlyMap<string, number>): void {
-    const { entryTable, bytesMax } = this.#engine
-    entryTable.reserve(new Map([...shares].map(([cache, share]) => [cache, share * bytesMax])))
+    this.#engine.shares.configure(shares, this.#engine.now)
   }
 
   /** Returns a copy of an entry, or undefined on a miss. The read counts as an access for eviction. */

@@ -12,6 +12,8 @@ export interface CacheState {
   readonly checksum: number
   /** The bytes reserved for this cache, which other caches cannot take through eviction. */
   reservedBytes: number
+  /** When this node last stored an entry of the cache, as its coordinator or as a replica. */
+  writtenAt: number
   entries: number
   /** The number of the cache's entries that this node holds as a replica. They are stored in a separate log. */
   replicas: number
@@ -48,6 +50,10 @@ export class CacheNames {
     this.reserved = [...this.#byName.values()].filter(({ reservedBytes }) => reservedBytes > 0)
   }
 
+  get count(): number {
+    return this.#byName.size
+  }
+
   find(name: string): CacheState | undefined {
     if (name !== this.#last?.name) this.#last = this.#byName.get(name)
     return this.#last
@@ -70,7 +76,8 @@ export class CacheNames {
     const reservedBytes = this.#reservedByCache.get(name) ?? 0
     const counts = { entries: 0, replicas: 0, bytes: 0, tombstones: 0, emptySince: undefined }
     const invalidations = { clearedUpTo: neverInvalidated, tagRecords: 0, invalidatedUpTo: neverInvalidated }
-    const state = { id, name, checksum: cacheChecksumOf(name), reservedBytes, ...counts, ...invalidations }
+    const share = { reservedBytes, writtenAt: Number.NEGATIVE_INFINITY }
+    const state = { id, name, checksum: cacheChecksumOf(name), ...share, ...counts, ...invalidations }
     this.#byId[id] = state
     this.#byName.set(name, state)
     if (reservedBytes > 0) this.reserved = [...this.reserved, state]

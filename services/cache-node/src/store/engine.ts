@@ -10,6 +10,7 @@ import { digestChecksumOf, EntryTable, type EntryTableOptions } from './entry-ta
 import { EvictionHistory } from './eviction/eviction-history.ts'
 import { OwnShare } from './eviction/own-share.ts'
 import { isWithinShare } from './eviction/reservations.ts'
+import { Shares } from './eviction/shares.ts'
 import { Tuner } from './eviction/tuner.ts'
 import { ExpiredVersions, type KeyFingerprint } from './expired-versions.ts'
 import { StoreInvalidations } from './invalidations.ts'
@@ -57,6 +58,7 @@ export class StoreEngine {
   highestForgottenEvictionThreshold = 0
   readonly tuner = new Tuner()
   readonly roles = new StoreRoles()
+  readonly shares: Shares
   readonly ownShare: OwnShare
   readonly floors = new VersionFloors()
   readonly invalidations: StoreInvalidations
@@ -71,6 +73,7 @@ export class StoreEngine {
     this.bytesMax = bytesMax
     this.now = now
     this.entryTable = new EntryTable(options)
+    this.shares = new Shares(this.entryTable, bytesMax)
     this.ownShare = new OwnShare(this.entryTable, bytesMax)
     this.prefetcher = new Prefetcher(this.entryTable)
     this.evictionHistory = new EvictionHistory(bytesMax * evictionHistoryShare)

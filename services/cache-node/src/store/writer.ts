@@ -146,6 +146,7 @@ export class StoreWriter {
     this.#draftValue(value, -shift, shift + value.length)
     const shifted = ranges.map((offset) => offset + shift)
     if (!entryTable.overwrite(address, head, draft, shifted)) return false
+    this.#engine.shares.noteWrite(entryTable.names.of(draft.cache), now)
     if (isOwn && tuner.isSampled(head.hash)) this.#reportToTuner(head.hash, entryTable.fields.size(address))
     return true
   }
@@ -250,6 +251,7 @@ export class StoreWriter {
     const { hash } = this.#head
     if (present !== 0 && this.#head.version >= draft.version) return 'stale'
     if (isEntry && this.#wasOverwritten(cache, key, draft)) return 'stale'
+    if (isEntry) this.#engine.shares.noteWrite(cache, this.#engine.now)
     const replaces = present !== 0 && this.#head.log !== tombstones
     draft.cache = cache.id
     draft.hash = hash

@@ -10,27 +10,29 @@ const bytesMax = 2 ** 20
 /** Returns a full store of unread pages, which were all written only if absent if `arePagesMarkers`. */
 function fullStore(pageBytes: number, arePagesMarkers = false) {
   const store = new ByteStore({ bytesMax, segmentBytes: 16_384, secret: [1, 2], now: 0 })
-  let version = 0
-  const at = (id: number, cache: string) => ({ token: id % 16_384, cache, key: Buffer.from(`${id}`) })
-  const write = (id: number, cache: string, bytes: number, contentType: string, isMarker: boolean): void => {
-    const entry = { value: new Uint8Array(bytes), contentType, version: ++version, expiresAt: 60_000 }
-    if (writeEntry(store, at(id, cache), entry, 0) === 'created' && isMarker) store.noteMarker(at(id, cache))
-  }
   const ids = Array.from({ length: 100 }, (_, id) => id)
+  // A page's id is the current version, which starts above the markers' ids.
+  let version = ids.length
+  // All entries are in one cache, because a cache of their own would protect the markers by its default share.
+  const at = (id: number) => ({ token: (id * 7_919) & 16_383, cache: 'default', key: Buffer.from(`${id}`) })
+  const write = (id: number, bytes: number, contentType: string, isMarker: boolean): void => {
+    const entry = { value: new Uint8Array(bytes), contentType, version: ++version, expiresAt: 60_000 }
+    if (writeEntry(store, at(id), entry, 0) === 'created' && isMarker) store.noteMarker(at(id))
+  }
   /** Writes pages worth this fraction of the memory. */
   const writePages = (share: number, isRead = false): void => {
     for (let bytes = 0; bytes < share * bytesMax; bytes += pageBytes + 50) {
-      write(version, 'pages', pageBytes, 'a/b', arePagesMarkers)
-      if (isRead && version % 2 === 0) store.read(at(version - 1, 'pages'), 0)
+      write(version, pageBytes, 'a/b', arePagesMarkers)
+      if (isRead && version % 2 === 0) store.read(at(version - 1), 0)
     }
   }
   writePages(1.5)
   return {
     writePages,
     writeMarkers: (bytes: number, contentType = 'a/b'): void => {
-      for (const id of ids) write(id, 'markers', bytes, contentType, contentType !== lockType)
+      for (const id of ids) write(id, bytes, contentType, contentType !== lockType)
     },
-    markers: () => ids.filter((id) => store.version(at(id, 'markers'), 0) !== undefined).length,
+    markers: () => ids.filter((id) => store.version(at(id), 0) !== undefined).length,
   }
 }
 

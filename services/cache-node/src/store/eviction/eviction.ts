@@ -10,7 +10,7 @@
  * A read updates only a two-bit counter in the entry. Surviving entries are appended to a log again, so eviction frees
  * whole segments at the tails of the logs and compacts memory as a side effect.
  *
- * An entry of a cache that is within its `memoryShare` is never evicted for another cache, in any log. Such entries
+ * An entry of a cache that is within its share is never evicted for another cache, in any log. Such entries
  * stay where they are, and the log's cursor finds the oldest other entry (reservations.ts, memory/log-cursor.ts).
  *
  * Source: Yang et al., FIFO queues are all you need for cache eviction, 2023.

@@ -1,6 +1,6 @@
 /**
- * Reservations tells eviction which entries are protected: those of a cache that has a `memoryShare` and holds no more
- * bytes than that share. The bytes of a cache include keys, headers and replicas, but not the index.
+ * Reservations tells eviction which entries are protected: those of a cache that holds no more bytes than its share of
+ * the memory (shares.ts). The bytes of a cache include keys, headers and replicas, but not the index.
  *
  * `update` computes the totals from the counters of the caches that have a share, without reading any entry.
  */
