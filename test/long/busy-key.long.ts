@@ -27,7 +27,7 @@ test('an upgraded node forwards the calls of a busy key to a coordinator of the 
   await using direct = await connectWith('direct')
   await using client = await connectWith('forwarded')
   await checkPipelined(t, client, 'mixed', direct)
-  // These writes wait for each other, so the client sends them as key batches, which the old coordinators lack.
+  // These writes wait for each other, so the client sends them as key batches.
   for (const node of ['node-1', 'node-2', 'node-3']) {
     const key = keyOn(direct, node, 'burst')
     const round = () => Promise.all([client.increment(key), client.touch(key, { ttlMs }), client.take(key)])

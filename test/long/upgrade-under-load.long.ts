@@ -1,4 +1,4 @@
-/** Tests a rolling upgrade from the previous version, with its SDK and the current one. It builds no other version. */
+/** Tests a rolling upgrade from the previous version, with its SDK and the current one. */
 
 import { patienceMs } from '#support/until.js'
 import { test } from '#tap'
