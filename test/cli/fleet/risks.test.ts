@@ -14,8 +14,15 @@ type Row = { readonly machine?: string | undefined; readonly zone?: string; read
 >
 
 function fleetOf(rows: readonly Row[], copies = 2): Evidence {
-  const members = rows.map(({ machine = '', zone = machine, weight = 1 }, at) => {
-    return { name: `n${at + 1}`, url: `http://n${at + 1}.test`, status: 'alive', incarnation: 1, zone, weight } as const
+  const members = rows.map(({ machine = '', zone = machine, weight = 1, url }, at) => {
+    return {
+      name: `n${at + 1}`,
+      url: String(url ?? `http://n${at + 1}.test`),
+      status: 'alive',
+      incarnation: 1,
+      zone,
+      weight,
+    } as const
   })
   const facts = { fleet: 'test', ringSeed: 7, copies, tokens: 16_384, members }
   const ring = ringOf(facts).checksum
@@ -155,6 +162,12 @@ test('nodes that may together use more memory than their machine has are a notic
     diagnose(fleetOf(times(2, node(1_024, 'a', 'x')))).find(({ code }) => code === 'machine-memory'),
     { text: /machine a has 2\.00 GiB .* n1 and n2 may use 2\.74 GiB/, advice: /RINGHOLD_MEMORY .* 667MiB/ },
   )
+})
+
+test('a silent node counts for the machine whose address it shares with other nodes', async (t) => {
+  const { survey, stats } = fleetOf(on('aaa', { url: 'http://a' }))
+  const responding = new Map([...stats].filter(([name]) => name !== 'n1'))
+  t.match(survivalSentences(survivalOf(survey, responding)).join(), 'Losing the only machine would cost all entries')
 })
 
 test('the prediction counts entries that lack their replica, and promises nothing for an unknown machine', async (t) => {
