@@ -96,7 +96,7 @@ export class GapMarkers {
 
 /** Returns the options of `publish` for a message that no caller waits for. */
 export function backgroundOptionsOf(client: Ringhold): { timeoutMs: number; failOpen: false } {
-  return { timeoutMs: Math.max(backgroundTimeoutMs, adapterAccessOf(client)?.timeoutMs ?? 0), failOpen: false }
+  return { timeoutMs: Math.max(backgroundTimeoutMs, adapterAccessOf(client).timeoutMs), failOpen: false }
 }
 
 /** Returns whether a string is small enough for one message. */

@@ -236,7 +236,7 @@ class RingholdAdapter extends ClusterAdapterWithHeartbeat {
   #censusHost(): CensusHost {
     const { client } = this.#shared
     const nsp = this.nsp.name
-    const options = { ...presenceOptions, timeoutMs: Math.max(failoverMs, adapterAccessOf(client)?.timeoutMs ?? 0) }
+    const options = { ...presenceOptions, timeoutMs: Math.max(failoverMs, adapterAccessOf(client).timeoutMs) }
     const publish = async (channel: string, type: MessageType.HEARTBEAT | MessageType.INITIAL_HEARTBEAT) => {
       await this.#started
       // A heartbeat after the farewell would make the other servers count this one again.
@@ -248,7 +248,7 @@ class RingholdAdapter extends ClusterAdapterWithHeartbeat {
       announce: (isInitial) =>
         publish(this.#channel, isInitial ? MessageType.INITIAL_HEARTBEAT : MessageType.HEARTBEAT),
       probe: (uid) => publish(this.#channelOf(uid), MessageType.HEARTBEAT),
-      isFleetAnswering: async () => (await adapterAccessOf(client)?.isFleetAnswering()) ?? false,
+      isFleetAnswering: () => adapterAccessOf(client).isFleetAnswering(),
       remove: (uid) => void this.#receive({ type: MessageType.ADAPTER_CLOSE, uid, nsp }, () => undefined),
     }
   }
@@ -263,10 +263,8 @@ class RingholdAdapter extends ClusterAdapterWithHeartbeat {
 
   /** Reports a failure as the client's `error` event if it is temporary, and otherwise as a process warning. */
   readonly #report = (error: unknown): void => {
-    const access = adapterAccessOf(this.#shared.client)
     try {
-      if (access === undefined) throw error
-      access.failOpen(error)
+      adapterAccessOf(this.#shared.client).failOpen(error)
     } catch {
       this.#shared.warn(error)
     }

@@ -19,7 +19,6 @@ export function grantAdapterAccess(client: object, value: AdapterAccess): void {
   Object.defineProperty(client, key, { value })
 }
 
-/** Returns undefined for a client of another version of the SDK. */
-export function adapterAccessOf(client: object): AdapterAccess | undefined {
-  return (client as { [key]?: AdapterAccess })[key]
+export function adapterAccessOf(client: object): AdapterAccess {
+  return (client as { [key]: AdapterAccess })[key]
 }

@@ -50,7 +50,6 @@ export const watchCommands: readonly RedisCommand[] = [
 /** Returns the steps and replies of an `EXEC` that follows a `WATCH`. */
 export function* watchedExecParts(client: ClientState, calls: QueuedCalls, watch: WatchedEntry): Generator<Part> {
   yield* untilAnswered(watch)
-  if (watch.state === 'refused') return yield* execParts(calls)
   yield* fetchScripts(calls)
   const { key, state, stamp } = watch
   for (let index = 0; index < calls.length; index++) {
