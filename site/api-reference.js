@@ -6,9 +6,6 @@ import { MarkdownPageEvent } from 'typedoc-plugin-markdown'
 import { root } from '../scripts/release/contents.js'
 import { pagesFolder, siteFolder } from './settings.js'
 
-/** These entry points exist for Ringhold's own packages; see docs/stability.md. */
-const internalEntries = ['./protocol', './membership', './lane', './package.json']
-
 /** Writes the pages, and returns their sidebar. */
 export async function apiReference() {
   const entries = entryPoints()
@@ -59,7 +56,7 @@ export async function apiReference() {
 /** Maps the source of each public entry point, such as `adapters/next`, to its import path. */
 function entryPoints() {
   const { name, exports } = JSON.parse(readFileSync(join(root, 'sdk/package.json'), 'utf8'))
-  const paths = Object.keys(exports).filter((path) => !internalEntries.includes(path))
+  const paths = Object.keys(exports).filter((path) => !path.startsWith('./internal/') && path !== './package.json')
   return new Map(
     paths.map((path) => [exports[path].import.default.replace(/^\.\/dist\/|\.js$/g, ''), name + path.slice(1)]),
   )

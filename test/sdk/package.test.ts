@@ -52,8 +52,8 @@ test('the packed SDK contains the required files and no tests, and loads with im
   for (const name of Object.keys(dependencies)) {
     await symlink(join(sdk, '..', 'node_modules', name), join(folder, 'node_modules', name))
   }
-  const use = `console.log(typeof sdk.Ringhold.connect, typeof ring.Ring, typeof protocol.errorOf, typeof membership.mergeViews)`
-  const entries = ['', '/ring', '/protocol', '/membership'].map((path) => `@ringhold/sdk${path}`)
+  const use = `console.log(typeof sdk.Ringhold.connect, typeof ring.Ring, typeof protocol.errorOf, typeof membership.isGone)`
+  const entries = ['', '/ring', '/internal/protocol', '/internal/membership'].map((path) => `@ringhold/sdk${path}`)
   const names = ['sdk', 'ring', 'protocol', 'membership']
   const programs = {
     commonjs: names.map((name, index) => `const ${name} = require('${entries[index]}');`),

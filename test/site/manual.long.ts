@@ -157,7 +157,7 @@ test('the site', async (t) => {
     const read = (file: string) => readFileSync(join(output, 'api', file), 'utf8')
     for (const entry of ['sdk', 'sdk/next', 'sdk/ring', 'sdk/socket.io'])
       t.match(read('index.html'), `>@ringhold/${entry}<`)
-    t.notMatch(read('index.html'), /sdk\/(protocol|membership|lane)/)
+    t.notMatch(read('index.html'), /sdk\/internal/)
     t.match(read('sdk/interfaces/Cache.html'), /id="withlock".*href="[^"]*\/using-the-sdk\.html#/s)
   })
 

@@ -292,7 +292,7 @@ await use('Ring', ringOf(), {
 })
 
 // These entry points hold the building blocks of the client and the nodes, which the calls above have used.
-for (const path of ['./protocol', './membership', './lane']) entries.delete(path)
+for (const path of entries.keys()) if (path.startsWith('./internal/')) entries.delete(path)
 uncalled.push(...entries.keys())
 
 await use('planted', { method: noop }, {})
