@@ -38,7 +38,7 @@ export async function checkReleasedGossip(t: Test): Promise<void> {
     [previous, current],
   ] as const) {
     const { self } = sender.membership
-    const envelope = { fleet: 'test', copies: 2, from: memberOf('third'), heartbeat: 1 }
+    const envelope = { fleet: 'test', copies: 2, version: release, from: memberOf('third'), heartbeat: 1 }
     const requests: PeerMessage[] = [
       { type: 'gossip', ...envelope, digest: 0, rumours: [], heartbeats: [], page: { after: '' } },
       { type: 'probe', ...envelope, target: { name: self.name, peer: self.urls.peer }, deadlineMs: 1, padding: '.' },
