@@ -12,18 +12,25 @@ export async function startBrowser(t: Test): Promise<Browser> {
   return browser
 }
 
+interface PageOptions extends BrowserContextOptions {
+  readonly use: (page: Page) => Promise<void>
+  /** Whether requests are expected to fail. Chromium logs each of them as an error. */
+  readonly allowsFailedRequests?: boolean
+}
+
 /** Opens a page, passes it to `use`, and asserts that it logged no errors or warnings. */
 export async function withPage(
   t: Test,
   browser: Browser,
-  { use, ...options }: BrowserContextOptions & { readonly use: (page: Page) => Promise<void> },
+  { use, allowsFailedRequests, ...options }: PageOptions,
 ): Promise<void> {
   const context = await browser.newContext(options)
   try {
+    context.setDefaultTimeout(Number(process.env.UNTIL_MS ?? patienceMs))
     const page = await context.newPage()
-    page.setDefaultTimeout(patienceMs)
     const pageErrors: string[] = []
     page.on('console', (message) => {
+      if (allowsFailedRequests && message.text().startsWith('Failed to load resource')) return
       if (['error', 'warning'].includes(message.type())) pageErrors.push(message.text())
     })
     page.on('pageerror', ({ message }) => pageErrors.push(message))

@@ -6,19 +6,10 @@ import { until } from '#support/until.js'
 import { type Test, test } from '#tap'
 import { startFleet } from '../cli/ringhold.ts'
 import { startBrowser, withPage } from './browser.ts'
-import { checkView, consoleOf, openView } from './console-page.ts'
+import { button, checkView, consoleOf, input, openView, press } from './console-page.ts'
 
 const markup = '<img src=x onerror="document.title=1">'
 const hourMs = 3_600_000
-
-const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true })
-const input = (page: Page, name: string) => page.getByLabel(name, { exact: true })
-
-/** Clicks a button, and waits for the text that shows its result. */
-async function press(page: Page, name: string, result: string | RegExp): Promise<void> {
-  await button(page, name).click()
-  await page.getByText(result).waitFor()
-}
 
 async function openKey(page: Page, url: string, key: string): Promise<void> {
   await page.goto(url)
@@ -206,8 +197,9 @@ test('the console shows collections, stale entries, limiters and locks', async (
           await button(page, `page:${name}:en`).waitFor({ state: 'detached' })
         }
         t.strictSame(await remaining(), keys.slice(0, 4))
+        await input(page, 'Search by').selectOption('Pattern')
         await input(page, 'Key prefix or pattern').fill('page:*:de')
-        await press(page, 'Delete matching keys', /^Deleted all keys that match/)
+        await press(page, 'Delete matching keys', /^Deleted 3 keys matching/)
         t.strictSame(await remaining(), ['page:fresh:en'])
       }
       await withPage(t, browser, { use })

@@ -19,6 +19,25 @@ const brokenHeadings = `[...document.querySelectorAll('thead th')].flatMap((cell
   })
 })`
 
+export const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true })
+export const input = (page: Page, name: string) => page.getByLabel(name, { exact: true })
+
+/** Clicks a button, and waits for the text that shows its result. */
+export async function press(page: Page, name: string, result: string | RegExp): Promise<void> {
+  await button(page, name).click()
+  await page.getByText(result).waitFor()
+}
+
+/** Answers a page's confirmations as `accepts` says, and records their texts. */
+export function answerDialogs(page: Page): { accepts: boolean; readonly texts: string[] } {
+  const dialogs = { accepts: true, texts: [] as string[] }
+  page.on('dialog', (dialog) => {
+    dialogs.texts.push(dialog.message())
+    return dialogs.accepts ? dialog.accept() : dialog.dismiss()
+  })
+  return dialogs
+}
+
 export function consoleOf(fleet: FleetUnderTest): string {
   return String(fleet.events.find(({ event }) => event === 'ready')?.console)
 }

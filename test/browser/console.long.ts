@@ -53,7 +53,7 @@ test('the console shows a live fleet', async (t) => {
       await page.getByText('Version').waitFor()
       t.equal(await page.getByLabel('Value', { exact: true }).inputValue(), odd)
       await openView(page, 'ring')
-      await page.getByLabel('Key').fill(odd)
+      await page.getByLabel('Key', { exact: true }).fill(odd)
       t.equal(await page.locator('main img').count(), 0)
       t.match(await page.title(), /Ringhold/)
     }
@@ -75,6 +75,7 @@ test('the console shows a live fleet', async (t) => {
       await value.fill('Ida')
       await page.getByRole('button', { name: 'Save' }).click()
       await page.getByText('Not saved').waitFor()
+      page.on('dialog', (dialog) => dialog.accept())
       await page.getByRole('button', { name: 'Delete', exact: true }).click()
       await value.waitFor({ state: 'hidden' })
       t.match(await fleet.call(['get', 'user:42']), { code: 3 })
@@ -112,7 +113,7 @@ test('the console shows a live fleet', async (t) => {
         .getByRole('row', { name: /^shop 2 / })
         .getByRole('button')
         .click()
-      await page.getByRole('row', { name: /^binary string \/wAN 3 B none a,b, two/ }).waitFor()
+      await page.getByRole('row', { name: /^binary string \(base64\) \/wAN 3 B none a,b, two/ }).waitFor()
       for (const [key, { value, contentType }] of Object.entries(entries)) {
         await open(key)
         await save(/^Already saved/)
@@ -157,6 +158,7 @@ test('the console shows a live fleet', async (t) => {
       await openView(page, 'keys')
       await until(() => isHeld, 'the first listing is held')
       await page.getByText('Loading keys').waitFor()
+      await page.getByLabel('Search by').selectOption('Pattern')
       await page.getByLabel('Key prefix or pattern').fill('u:*:c[a-c]r?')
       await page.keyboard.press('Enter')
       await page.getByText('Showing 3 keys.').waitFor()
@@ -313,7 +315,7 @@ function slowness(): number {
 test('a frame takes at most 50 ms with 100 nodes', async (t) => {
   const [fleet, browser] = await Promise.all([startFleet(t, ['--nodes', '1']), startBrowser(t)])
   const use = async (page: Page) => {
-    await page.addInitScript(installFakeFeed, { nodes: 100, everyMs: 250 })
+    await page.addInitScript(installFakeFeed, { nodes: 100 })
     await page.goto(consoleOf(fleet))
     const session = await page.context().newCDPSession(page)
     await session.send('Performance.enable')

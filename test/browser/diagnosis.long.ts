@@ -154,7 +154,7 @@ test('the console answers the five questions', async (t) => {
       await fetch(`${url.origin}/token`, { method: 'POST', headers, body: JSON.stringify({ token }) })
       await page.evaluate('sessionStorage.clear()')
       await page.reload()
-      await page.getByText('open the full URL').waitFor()
+      await page.getByText('which require the console key').waitFor()
       t.notMatch(await page.content(), /images|pages/)
     })
   }

@@ -1,8 +1,8 @@
 /**
- * Replaces the page's EventSource with a feed of random fleet data, and counts drawn frames in the global `frames`. It
+ * Replaces the page's `fetch` with a feed of random fleet data, and counts drawn frames in the global `frames`. It
  * runs in the browser before the page's own scripts.
  */
-export function installFakeFeed({ nodes, everyMs }: { readonly nodes: number; readonly everyMs: number }): void {
+export function installFakeFeed({ nodes }: { readonly nodes: number }): void {
   const names = Array.from({ length: nodes }, (_, at) => `node-${at + 1}`)
   const randomBelow = (limit: number) => Math.floor(Math.random() * limit)
   const randomLatency = () => ({ reads: [randomBelow(9), 9 + randomBelow(9), 18 + randomBelow(9)] })
@@ -27,53 +27,41 @@ export function installFakeFeed({ nodes, everyMs }: { readonly nodes: number; re
   })
   let updates = 0
 
-  class FakeEventSource extends EventTarget {
-    constructor() {
-      super()
-      const emit = (type: string, data: unknown) =>
-        this.dispatchEvent(new MessageEvent(type, { data: JSON.stringify(data) }))
-      setTimeout(() =>
-        emit(
-          'history',
-          Array.from({ length: 180 }, (_, at) => sampleAt(Date.now() - (180 - at) * 5_000)),
-        ),
-      )
-      setInterval(() => {
-        // One node periodically dies and returns, so that the ring changes too.
-        const gone = updates++ % 16 < 8 ? 'node-7' : ''
-        const pictures = names.map((name) => ({
-          ...{ name, url: `http://${name}:7001`, zone: '', weight: 1, isOnRing: name !== gone },
-          status: name === gone ? 'dead' : 'alive',
-          figures: {
-            ...randomStatistics(),
-            replicas: randomBelow(99_999),
-            memoryBytesMax: 1e9,
-            missing: randomBelow(9),
-            moving: randomBelow(9),
-          },
-        }))
-        const condition = { level: 'good', text: 'This fleet is simulated.' }
-        emit('sample', sampleAt(Date.now()))
-        emit('picture', {
-          fleet: 'fake',
-          ringSeed: 7,
-          copies: 2,
-          ring: `${updates}`,
-          nodes: pictures,
-          hotKeys: [],
-          notices: [],
-          survival: [],
-          risks: [],
-          refusedCommands: [],
-          oversizedWrites: 0,
-          keyspaceSubscriptions: 0,
-          recentGaps: 0,
-          condition,
-        })
-      }, everyMs)
+  Reflect.set(globalThis, 'fetch', async () => {
+    // One node periodically dies and returns, so that the ring changes too.
+    const gone = updates++ % 16 < 8 ? 'node-7' : ''
+    const pictures = names.map((name) => ({
+      ...{ name, url: `http://${name}:7001`, zone: '', weight: 1, isOnRing: name !== gone },
+      status: name === gone ? 'dead' : 'alive',
+      figures: {
+        ...randomStatistics(),
+        replicas: randomBelow(99_999),
+        memoryBytesMax: 1e9,
+        missing: randomBelow(9),
+        moving: randomBelow(9),
+      },
+    }))
+    const condition = { level: 'good', text: 'This fleet is simulated.' }
+    const count = updates === 1 ? 180 : 1
+    const samples = Array.from({ length: count }, (_, at) => sampleAt(Date.now() - (count - 1 - at) * 5_000))
+    const picture = {
+      fleet: 'fake',
+      ringSeed: 7,
+      copies: 2,
+      ring: `${updates}`,
+      nodes: pictures,
+      hotKeys: [],
+      notices: [],
+      survival: [],
+      risks: [],
+      refusedCommands: [],
+      oversizedWrites: 0,
+      keyspaceSubscriptions: 0,
+      recentGaps: 0,
+      condition,
     }
-  }
-  Reflect.set(globalThis, 'EventSource', FakeEventSource)
+    return Response.json({ picture, samples, processes: [], hasKey: true })
+  })
 
   const draw = Reflect.get(globalThis, 'requestAnimationFrame') as (step: (now: number) => void) => number
   let frames = 0

@@ -21,7 +21,7 @@ import { readStale, type StaleEntry } from '../fleet/stale-entries.ts'
 import { collectionPreviewOf, elementsOf, keyGone } from './collection-pages.ts'
 import { type EntryFacts, factsOf } from './entry-facts.ts'
 import { groupedKeysOf, groupPreviewOf } from './groups.ts'
-import { badEdit, bytesOf, type TextEncoding, textOf } from './value-text.ts'
+import { badEdit, bytesOf, checkJson, type TextEncoding, textOf } from './value-text.ts'
 
 /**
  * How a value is represented. `hash`, `set` and `zset` are whole collections as JSON, and `group` is the keys of a group
@@ -132,14 +132,18 @@ export async function saveEntry(
   if (ttlMs !== undefined && ttlMs !== null) checkTtlMs(ttlMs)
   if (version === undefined) {
     const options = { contentType: typeOf(edit), ttlMs: ttlMs ?? undefined, tags, ifAbsent: true }
-    return (await cache.set(key, checked(decode(edit), options.contentType), options)).stored ? 'saved' : 'conflict'
+    const bytes = decode(edit)
+    await checkValue(bytes, options.contentType)
+    return (await cache.set(key, bytes, options)).stored ? 'saved' : 'conflict'
   }
   if ([value, contentType, ttlMs, tags].every((field) => field === undefined)) {
     return (await cache.getBytes(key))?.version === version ? 'unchanged' : 'conflict'
   }
   const stored = await cache.exportEntry(key)
-  const result = stored && (await cache.importEntry(key, edited(stored, edit), { ifVersion: version }))
-  return result?.stored ? 'saved' : 'conflict'
+  if (stored === undefined) return 'conflict'
+  const entry = edited(stored, edit)
+  if (value !== undefined || contentType !== undefined) await checkValue(entry.value, unmarkedType(entry.contentType))
+  return (await cache.importEntry(key, entry, { ifVersion: version }))?.stored ? 'saved' : 'conflict'
 }
 
 function edited(stored: ExportedEntry, edit: EntryEdit): ExportedEntry {
@@ -153,18 +157,26 @@ function edited(stored: ExportedEntry, edit: EntryEdit): ExportedEntry {
   if (collection !== undefined && contentType !== collection.contentType)
     throw badEdit(`the content type of a ${collection.noun} cannot be changed; delete the key, and add it again`)
   return {
-    value: checked(edit.value === undefined ? stored.value : decode(edit), contentType),
+    value: edit.value === undefined ? stored.value : decode(edit),
     contentType: keptType(contentType, staleMs),
     expiresAt: ttlMs === undefined ? stored.expiresAt : expiresAt,
     tags: edit.tags ?? stored.tags,
   }
 }
 
-/** Returns a value that is about to be stored. Throws if it has the content type of a collection, but is not one. */
-function checked(value: Uint8Array, contentType: string): Uint8Array {
+/** Rejects with RINGHOLD_BAD_REQUEST if a client could not read a value as its content type. */
+async function checkValue(value: Uint8Array, contentType: string): Promise<void> {
   const type = collectionTypeOf(contentType)
-  if (type === undefined || collectionJsonOf(type, value) !== undefined) return value
-  throw badEdit(`the value is not a valid ${type.noun}, so it needs another content type than ${contentType}`)
+  if (type !== undefined && collectionJsonOf(type, value) === undefined)
+    throw badEdit(`the value is not a valid ${type.noun}, so it needs another content type than ${contentType}`)
+  checkJson(value, contentType)
+  // The import is lazy, because it would slow down the start of every command.
+  const { typedJson } = await import('@ringhold/sdk')
+  try {
+    if (contentType === typedJson.contentType) typedJson.decode(value)
+  } catch (error) {
+    throw badEdit(`the value has a tag that the SDK cannot read: ${(error as Error).message}`)
+  }
 }
 
 function collectionTypeFor(encoding: Encoding | undefined): CollectionType | undefined {

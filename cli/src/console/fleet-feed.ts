@@ -1,13 +1,13 @@
 /**
- * The console's feed polls all nodes and pushes the results to the open pages. It keeps 15 minutes of samples, so that
- * the charts already have data when a page opens.
+ * The console's feed polls all nodes, and keeps the latest result for the pages. It also keeps 15 minutes of samples, so
+ * that the charts already have data when a page opens.
  *
- *      nodes ◄── survey, statistics ── feed ──► snapshot, every second      sent to each page
+ *      nodes ◄── survey, statistics ── feed ──► snapshot, every second      the last one is kept
  *                                       └─────► sample, every 5 s           the last 180 are kept
  */
 
+import { setTimeout as pause } from 'node:timers/promises'
 import type { Topology } from '@ringhold/sdk/internal/protocol'
-import { errorCodeOf } from '../exit-code.ts'
 import { FleetFollower } from '../fleet/follower.ts'
 import {
   fetchStats,
@@ -17,9 +17,10 @@ import {
   timedOutReason,
 } from '../fleet/node-api.ts'
 import { type Rates, ratesOf, sumOf } from '../fleet/rates.ts'
-import type { Survey } from '../fleet/survey.ts'
+import { type Survey, surveyFleet } from '../fleet/survey.ts'
 import type { AddressMap, Target } from '../fleet/target.ts'
 import { EvictionWatch } from './eviction-watch.ts'
+import { type LocalNode, type Loss, lossOf } from './fleet-loss.ts'
 import { type FleetSnapshot, metricsOf, type NodeMetrics, snapshotOf } from './fleet-snapshot.ts'
 import { GapWatch } from './gap-watch.ts'
 import { type Latency, latencyOf, recordedBetween } from './latency.ts'
@@ -32,12 +33,16 @@ import { RefusalWatch } from './refusal-watch.ts'
 const roundMs = 1_000
 /** The shorter polling interval that applies while the fleet is degraded or changing. */
 const busyRoundMs = 500
+/** How long the feed assumes that a page is open after it has been read. */
+const watchedMs = 3_000
 const sampleMs = 5_000
 const samplesMax = 180
 /** Timeout for each request to a node during a poll. */
 const answerMsMax = 1_000
+/** Timeout for each request that checks a new access token. */
+const tokenCheckMsMax = 5_000
 /**
- * Maximum age of a node's cached topology. The cached topology is used when a request to the node times out, so that a
+ * Maximum age of a node's cached topology and statistics. They are used when a request to the node times out, so that a
  * slow node is not immediately shown as unreachable.
  */
 const staleViewMsMax = 5_000
@@ -52,6 +57,8 @@ const ratesOverMs = 4_500
 export interface FeedOptions extends Pick<RequestOptions, 'token' | 'addressMap'> {
   /** Returns the URLs of the nodes from which the rest of the fleet is discovered. */
   readonly seeds: () => readonly string[]
+  /** Forwards a request to the local fleet's supervisor. Undefined if the fleet is not local. */
+  readonly askSupervisor?: ((request: unknown) => Promise<unknown>) | undefined
 }
 
 /** One data point for the charts, with the statistics of each node that responded. */
@@ -68,20 +75,13 @@ export interface NodeSample extends Rates, Pick<NodeMetrics, 'entries' | 'bytes'
   readonly latency: Latency
 }
 
-/** The reason why no node responded. `wantsToken` is true if the nodes require a valid access token. */
-export interface Loss {
-  readonly reason: string
-  readonly wantsToken: boolean
+/** The result of a poll. It has a snapshot or a loss, except before the first poll has ended. */
+export interface FleetState {
+  readonly picture?: FleetSnapshot
+  readonly loss?: Loss
+  /** The nodes of a local fleet, including stopped ones that the members do not know. Empty for any other fleet. */
+  readonly processes: readonly LocalNode[]
 }
-
-/** An event that the feed sends to the page. */
-export type FeedEvent =
-  | { readonly type: 'history'; readonly data: readonly Sample[] }
-  | { readonly type: 'sample'; readonly data: Sample }
-  | { readonly type: 'picture'; readonly data: FleetSnapshot }
-  | { readonly type: 'lost'; readonly data: Loss }
-
-type Listener = (event: FeedEvent) => void
 
 interface Measurement {
   readonly stats: NodeStats
@@ -98,7 +98,7 @@ interface Reading {
 export class FleetFeed {
   readonly #seeds: () => readonly string[]
   readonly #addressMap: AddressMap | undefined
-  readonly #listeners = new Set<Listener>()
+  readonly #askSupervisor: FeedOptions['askSupervisor']
   readonly #samples: Sample[] = []
   readonly #follower = new FleetFollower()
   readonly #refusals = new RefusalWatch()
@@ -108,15 +108,19 @@ export class FleetFeed {
   #token: string | undefined
   #views = new Map<string, { readonly at: number; readonly view: Topology }>()
   #evictions = new EvictionWatch()
-  #last: FeedEvent | undefined
+  #last: FleetState = { processes: [] }
+  #readAt = Number.NEGATIVE_INFINITY
+  /** The request to the supervisor that is in flight. */
+  #status: Promise<readonly LocalNode[]> | undefined
   #timer: NodeJS.Timeout | undefined
   #isWorking = false
   #isClosed = false
 
-  constructor({ seeds, token, addressMap }: FeedOptions) {
+  constructor({ seeds, token, addressMap, askSupervisor }: FeedOptions) {
     this.#seeds = seeds
     this.#token = token
     this.#addressMap = addressMap
+    this.#askSupervisor = askSupervisor
     // Delay the first poll, so that it does not take CPU from nodes that are still starting.
     this.#schedule(sampleMs)
   }
@@ -126,32 +130,33 @@ export class FleetFeed {
     return this.#follower.targets(this.#seeds())
   }
 
-  /** The access token that the console sends to the nodes. Setting it triggers an immediate poll. */
+  /** The access token that the console sends to the nodes. */
   get token(): string | undefined {
     return this.#token
   }
 
-  set token(token: string | undefined) {
+  /** Switches to another access token. Rejects, and keeps the current one, unless a node accepts it. */
+  async useToken(token: string | undefined): Promise<void> {
+    await surveyFleet(this.targets, { ...this.#requestOptions, token, timeoutMs: tokenCheckMsMax })
     this.#token = token
     this.#evictions = new EvictionWatch()
     if (!this.#isWorking) this.#schedule(0)
   }
 
-  /**
-   * Sends the sample history and the latest state to a listener, followed by all future events. Returns an unsubscribe
-   * function.
-   */
-  subscribe(listener: Listener): () => void {
-    listener({ type: 'history', data: this.#samples })
-    if (this.#last) listener(this.#last)
-    this.#listeners.add(listener)
-    if (!this.#isWorking) this.#schedule(0)
-    return () => this.#listeners.delete(listener)
+  /** Returns the latest state, and the samples that are newer than `after`. The feed polls faster while it is read. */
+  read(after: number): FleetState & { readonly samples: readonly Sample[] } {
+    if (!this.#isWatched && !this.#isWorking) this.#schedule(0)
+    this.#readAt = performance.now()
+    return { ...this.#last, samples: this.#samples.filter(({ at }) => at > after) }
   }
 
   close(): void {
     this.#isClosed = true
     clearTimeout(this.#timer)
+  }
+
+  get #isWatched(): boolean {
+    return performance.now() - this.#readAt < watchedMs
   }
 
   #schedule(afterMs: number): void {
@@ -162,17 +167,17 @@ export class FleetFeed {
   async #round(): Promise<void> {
     this.#isWorking = true
     const startedAt = performance.now()
-    try {
-      this.#last = { type: 'picture', data: await this.#fetchSnapshot() }
-    } catch (error) {
-      const wantsToken = errorCodeOf(error) === 'RINGHOLD_UNAUTHORIZED'
-      this.#last = { type: 'lost', data: { reason: (error as Error).message, wantsToken } }
-    }
-    this.#emit(this.#last)
+    // The processes come first, so that a snapshot never shows a node as alive after its process has ended.
+    const processes = await this.#fetchProcesses()
+    const hasToken = this.#token !== undefined
+    this.#last = await this.#fetchSnapshot().then(
+      (picture) => ({ picture, processes }),
+      (error: Error) => ({ loss: lossOf(error, hasToken, processes), processes }),
+    )
     this.#isWorking = false
     const tookMs = performance.now() - startedAt
-    const isCalm = this.#last.type === 'picture' && this.#last.data.condition.level === 'good'
-    const everyMs = this.#listeners.size === 0 ? sampleMs : isCalm ? roundMs : busyRoundMs
+    const isCalm = this.#last.picture?.condition.level === 'good'
+    const everyMs = !this.#isWatched ? sampleMs : isCalm ? roundMs : busyRoundMs
     this.#schedule(Math.max(everyMs - tookMs, tookMs * restPerWork))
   }
 
@@ -180,10 +185,22 @@ export class FleetFeed {
     return { timeoutMs: answerMsMax, token: this.#token, addressMap: this.#addressMap }
   }
 
+  /** Returns the processes of a local fleet. While its supervisor is slow, it returns the previous ones. */
+  async #fetchProcesses(): Promise<readonly LocalNode[]> {
+    if (this.#askSupervisor === undefined) return []
+    this.#status ??= this.#askSupervisor({ action: 'status' })
+      .then((nodes) => (nodes as LocalNode[]).map(({ name, phase }) => ({ name, phase })))
+      .catch(() => [])
+      .finally(() => {
+        this.#status = undefined
+      })
+    return Promise.race([this.#status, pause(answerMsMax, this.#last.processes, { ref: false })])
+  }
+
   async #fetchSnapshot(): Promise<FleetSnapshot> {
     const survey = this.#withRecentViews(await this.#follower.survey(this.#seeds(), this.#requestOptions))
     // The snapshot does not wait for the misses. Without an open page, they are requested only to clear a notice.
-    if (this.#listeners.size > 0 || this.#evictions.caches.length > 0)
+    if (this.#isWatched || this.#evictions.caches.length > 0)
       void this.#evictions.poll(this.targets, this.#requestOptions)
     const measured = await this.#measure(survey)
     this.#sample(measured)
@@ -221,7 +238,7 @@ export class FleetFeed {
     for (const { name, stats } of answers) {
       const known = this.#readings.get(name) ?? []
       const last = stats ? { at, stats } : known.at(-1)
-      if (!last) continue
+      if (!last || at - last.at > staleViewMsMax) continue
       // Compute rates from the oldest reading in the window, or from the latest reading if the window is empty.
       const lately = known.filter((reading) => at - reading.at < ratesOverMs)
       const before = lately[0] ?? known.at(-1)
@@ -248,14 +265,8 @@ export class FleetFeed {
       return [name, { ...sumOf([metrics]), entries, bytes, subscribers: pubsub?.subscribers ?? 0, latency }]
     })
     const latency = latencyOf([...measured.values()].flatMap(({ recent }) => recent ?? []))
-    const sample: Sample = { at, nodes: Object.fromEntries(nodes), latency }
-    this.#samples.push(sample)
+    this.#samples.push({ at, nodes: Object.fromEntries(nodes), latency })
     if (this.#samples.length > samplesMax) this.#samples.shift()
-    this.#emit({ type: 'sample', data: sample })
-  }
-
-  #emit(event: FeedEvent): void {
-    for (const listener of this.#listeners) listener(event)
   }
 }
 

@@ -1,7 +1,4 @@
-/**
- * The search of the console's Keys view. Text with a wildcard is a glob pattern, as in `ringhold keys`, and any other
- * text is a prefix. Nodes filter by prefix, and the page does the rest.
- */
+/** The search of the console's Keys view. Nodes filter by prefix, and the page matches a pattern's remainder. */
 import { KeyPattern } from '../key-pattern.ts'
 
 /** The number of keys to request at once if a pattern may reject most of them. */
@@ -12,26 +9,36 @@ export interface KeyPage {
   readonly cursor?: string | undefined
 }
 
-/** Returns the search text that stands for exactly the given prefix, even if it contains wildcards. */
-export function searchTextOf(prefix: string): string {
-  return prefix.replace(/[*?[\\]/g, '\\$&')
+/** A literal prefix, or a glob pattern for the whole key as in `ringhold keys`. */
+export interface KeyQuery {
+  readonly by: 'prefix' | 'pattern'
+  readonly text: string
 }
 
 export class KeySearch {
   readonly prefix: string
-  /** Whether every key with the prefix matches. */
-  readonly isPrefix: boolean
   /** The number of keys that have been compared so far. */
   scanned = 0
-  readonly #pattern: KeyPattern
+  /** Undefined if every key with the prefix matches. */
+  readonly #pattern: KeyPattern | undefined
   readonly #found: string[] = []
   #cursor: string | undefined
   #isAtEnd = false
 
-  constructor(text: string) {
-    this.#pattern = new KeyPattern(text)
-    this.prefix = this.#pattern.prefix
-    this.isPrefix = this.#pattern.isLiteral || text === `${searchTextOf(this.prefix)}*`
+  /** An empty text matches all keys. */
+  constructor({ by, text }: KeyQuery) {
+    const pattern = by === 'pattern' && text !== '' ? new KeyPattern(text) : undefined
+    this.prefix = pattern?.prefix ?? text
+    this.#pattern = text === `${this.prefix.replace(/[*?[\\]/g, '\\$&')}*` ? undefined : pattern
+  }
+
+  /** Whether every key with the prefix matches. */
+  get isPrefix(): boolean {
+    return this.#pattern === undefined
+  }
+
+  matches(key: string): boolean {
+    return this.#pattern?.matches(key) ?? key.startsWith(this.prefix)
   }
 
   get isDone(): boolean {
@@ -50,13 +57,13 @@ export class KeySearch {
     if (this.#found.length === 0 && !this.#isAtEnd) {
       const { keys, cursor } = await readPage(
         new URLSearchParams({
-          limit: String(this.isPrefix ? count : keysPerScan),
+          limit: String(this.isPrefix ? count : Math.max(count, keysPerScan)),
           stale: 'true',
           ...(this.prefix !== '' && { prefix: this.prefix }),
           ...(this.#cursor !== undefined && { cursor: this.#cursor }),
         }),
       )
-      this.#found.push(...keys.filter((key) => this.isPrefix || this.#pattern.matches(key)))
+      this.#found.push(...keys.filter((key) => this.matches(key)))
       this.scanned += keys.length
       this.#cursor = cursor
       this.#isAtEnd = cursor === undefined

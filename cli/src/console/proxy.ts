@@ -1,6 +1,5 @@
 /** Proxies the page's API requests to a node unchanged. The console implements no cache commands itself. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { pipeline } from 'node:stream/promises'
 import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { errorCodeOf } from '../exit-code.ts'
 import { httpClient, type NodeResponse } from '../fleet/http-client.ts'
@@ -11,6 +10,11 @@ import { headersFor, type Target } from '../fleet/target.ts'
 const answerMsMax = 60_000
 /** Timeout for checking which node responds at an address. */
 const checkMsMax = 5_000
+/**
+ * How long an event stream stays open. A browser has only six connections to the console for all its tabs, so no tab may
+ * keep one.
+ */
+const streamMs = 250
 
 export interface ProxyRequest {
   readonly method: string
@@ -23,7 +27,7 @@ export interface ProxyRequest {
 
 /**
  * Sends a request to the first node of the fleet that accepts the connection. Rejects with RINGHOLD_NO_NODES if no node
- * responds.
+ * does, and with RINGHOLD_CONNECTION_LOST if that node fails to respond.
  */
 export async function proxyRequest(question: ProxyRequest, targets: readonly Target[]): Promise<NodeResponse> {
   const { method, path, body, token } = question
@@ -43,18 +47,19 @@ export async function proxyRequest(question: ProxyRequest, targets: readonly Tar
         ...(body.length > 0 && { body }),
       })
     } catch (error) {
-      silences.push(`${target.url}: ${failureReasonOf(error)}`)
+      const silence = `${target.url}: ${failureReasonOf(error)}`
       // Try the next node only if this one refused the connection. After any other failure, it may have executed the
       // request.
-      if (!isConnectionRefused(error)) break
+      if (!isConnectionRefused(error)) throw new RingholdError('RINGHOLD_CONNECTION_LOST', { detail: silence })
+      silences.push(silence)
     }
   }
   throw new RingholdError('RINGHOLD_NO_NODES', { detail: `no node responded (${silences.join('; ')})` })
 }
 
 /**
- * Proxies a node's event stream to the page until the page disconnects. Browsers reconnect automatically, and their
- * `Last-Event-ID` header is forwarded.
+ * Proxies a node's event stream to the page for `streamMs`. Browsers reconnect automatically, and their `Last-Event-ID`
+ * header is forwarded, so they miss no event.
  */
 export async function proxyEvents(
   page: IncomingMessage,
@@ -81,7 +86,15 @@ export async function proxyEvents(
       continue
     }
     response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' })
-    return pipeline(answer.body, response).catch(() => undefined)
+    const { body } = answer
+    const end = () => {
+      body.unpipe(response)
+      response.end()
+    }
+    body.on('error', end).pipe(response, { end: false })
+    body.on('end', end)
+    setTimeout(end, streamMs).unref()
+    return
   }
   throw new RingholdError('RINGHOLD_NO_NODES')
 }

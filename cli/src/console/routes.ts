@@ -17,7 +17,11 @@ export type Handler =
   | 'events'
   | 'proxy'
   | 'batch'
+  | 'locate'
   | 'list'
+  | 'delete'
+  | 'clear'
+  | 'invalidate'
   | 'read'
   | 'save'
   | 'page'
@@ -34,12 +38,15 @@ const routes: readonly (readonly [method: string, path: RegExp, Handler, Access]
   ['GET', /^\/v1\/events$/, 'events', 'read'],
   ['GET', /^\/v1\/caches(\/[^/]+\/(keys|count))?$/, 'proxy', 'read'],
   ['DELETE', /^\/v1\/caches\/[^/]+\/keys$/, 'proxy', 'change'],
-  ['POST', /^\/v1\/caches\/[^/]+\/tags\/[^/]+\/invalidate$/, 'proxy', 'change'],
   // A batch that contains a write needs `change` access too, which the batch handler checks.
   ['POST', /^\/v1\/caches\/[^/]+\/batch$/, 'batch', 'read'],
+  ['POST', /^\/entries\/locate$/, 'locate', 'public'],
   ['POST', /^\/entries\/list$/, 'list', 'read'],
   ['POST', /^\/entries\/read$/, 'read', 'read'],
   ['POST', /^\/entries\/save$/, 'save', 'change'],
+  ['POST', /^\/entries\/delete$/, 'delete', 'change'],
+  ['POST', /^\/entries\/clear$/, 'clear', 'change'],
+  ['POST', /^\/entries\/invalidate$/, 'invalidate', 'change'],
   ['POST', /^\/collections\/page$/, 'page', 'read'],
   ['POST', /^\/collections\/element$/, 'element', 'change'],
   ['POST', /^\/collections\/settings$/, 'settings', 'change'],

@@ -58,7 +58,18 @@ export function cellBytesOf(cell: Cell): Buffer {
   if (format === 'json' && strictestFormatOf(text) === 'text')
     throw badEdit(`${quoted(text)} is not JSON; correct it, or choose another type`)
   const bytes = bytesOf(text, format)
+  if (codec !== undefined) checkJson(bytes, codec)
   return codec === undefined ? bytes : Buffer.concat([Buffer.from(`\0${codec}\0`), bytes])
+}
+
+/** Throws RINGHOLD_BAD_REQUEST if a value has a content type for JSON, but a client could not parse it. */
+export function checkJson(value: Uint8Array, contentType: string): void {
+  if (!/^\s*(application\/|[^;]*\+)json\s*(;|$)/i.test(contentType)) return
+  try {
+    JSON.parse(new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(value))
+  } catch (error) {
+    throw badEdit(`the value is not valid JSON, which ${contentType} requires: ${(error as Error).message}`)
+  }
 }
 
 export function scoreCellOf(score: number): Cell {

@@ -40,7 +40,7 @@ test('operators see and delete stale values and cached misses', async (t) => {
   })
 
   await t.test("the console's search finds and labels them", async (t) => {
-    const [search, found] = [new KeySearch('*:de'), [] as string[]]
+    const [search, found] = [new KeySearch({ by: 'pattern', text: '*:de' }), [] as string[]]
     const readPage = async (query: URLSearchParams) =>
       (await (await fetch(`${url}/v1/caches/default/keys?${query}`)).json()) as KeyPage
     while (!search.isDone) await search.step(10, readPage, async (page) => void found.push(...page))

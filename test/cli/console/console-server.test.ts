@@ -4,11 +4,12 @@ import { createServer, request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Ringhold } from '@ringhold/sdk'
-import { ConsoleServer } from '#cli/console/console-server.js'
+import { ConsoleServer, type Feed } from '#cli/console/console-server.js'
 import { proxyRequest } from '#cli/console/proxy.js'
 import { keyHeader } from '#cli/console/request-guard.js'
 import { startNode } from '#node/index.js'
 import { freePorts } from '#support/free-ports.js'
+import { until } from '#support/until.js'
 import { type Test, test } from '#tap'
 import { endNode } from '../../node/end-node.ts'
 import { called } from '../ringhold.ts'
@@ -66,11 +67,16 @@ function send(
   })
 }
 
-async function feedOf({ url }: ConsoleServer, query = ''): Promise<ReadableStream<string>> {
-  const { body } = await fetch(`${url}/feed${query}`, { signal: AbortSignal.timeout(60_000) })
-  return (body as ReadableStream<Uint8Array>).pipeThrough(new TextDecoderStream())
+/** Polls the feed as a page does, and returns the first reply that meets a condition. */
+function feedWhen({ url }: ConsoleServer, isMet: (feed: Feed) => unknown, query = ''): Promise<Feed> {
+  const read = async () => {
+    const feed = (await (await fetch(`${url}/feed${query}`)).json()) as Feed
+    return Boolean(isMet(feed)) && feed
+  }
+  return until(read, 'a state of the feed') as Promise<Feed>
 }
 
+const hasFigures = ({ picture }: Feed) => picture?.nodes[0]?.figures
 const keyOf = ({ urlWithKey }: ConsoleServer) => ({ [keyHeader]: urlWithKey.split('key=')[1] as string })
 const set = { commands: [{ type: 'set', key: 'a', value: 'Ada' }] }
 const get = { commands: [{ type: 'get', key: 'a' }] }
@@ -116,11 +122,11 @@ test('changes require the console key and the same origin; reads need no key', a
     ['POST', batch, { body: get }, 200],
     ['POST', batch, { body: { commands: [...get.commands, ...set.commands] } }, 403],
     ['DELETE', '/v1/caches/default/keys', {}, 403],
-    ['POST', '/v1/caches/default/tags/a/invalidate', {}, 403],
-    ['POST', '/v1/caches/default/tags/a/invalidate?/batch', { body: get }, 403],
-    ['POST', '/v1/caches/default/tags/a/invalidate?#/batch', { body: get }, 403],
-    ['POST', '/v1/caches/default/batch/../tags/a/invalidate', { body: get }, 403],
-    ['POST', '/v1/caches/default\\tags\\a\\invalidate#/batch', { body: get }, 403],
+    ['DELETE', '/v1/caches/default/batch/../keys', {}, 403],
+    ['POST', '/v1/caches/default/tags/a/invalidate?/batch', { body: get }, 404],
+    ['POST', '/v1/caches/default/tags/a/invalidate?#/batch', { body: get }, 404],
+    ['POST', '/v1/caches/default/batch/../tags/a/invalidate', { body: get }, 404],
+    ['POST', '/v1/caches/default\\tags\\a\\invalidate#/batch', { body: get }, 404],
     ['POST', '/v1/caches/%2e%2e/batch', { body: get }, 404],
     ['POST', `${batch}?ack=all`, { body: get }, 200],
     ['PUT', batch, { body: get, headers: key }, 404],
@@ -131,6 +137,17 @@ test('changes require the console key and the same origin; reads need no key', a
     ['POST', '/entries/save', { body: { cache: 'default', key: 'b' } }, 403],
     ['POST', '/entries/save', { body: { cache: 'default', key: 'b', value: 1 }, headers: key }, 400],
     ['POST', '/entries/save', { body: { cache: 'default', key: 'b' }, headers: key }, 200],
+    ['POST', '/entries/locate', { body: { cache: 'default', key: 'a' } }, 200],
+    ['POST', '/entries/locate', { body: { cache: '', key: 'a' } }, 400],
+    ['POST', '/entries/locate', { body: { cache: 'default' } }, 400],
+    ['POST', '/entries/delete', { body: { cache: 'default', keys: ['b'] } }, 403],
+    ['POST', '/entries/delete', { body: { cache: 'default', keys: ['b'] }, headers: key }, 200],
+    ['POST', '/entries/invalidate', { body: { cache: 'default', tag: '..' } }, 403],
+    ['POST', '/entries/invalidate', { body: { cache: 'default' }, headers: key }, 400],
+    ['POST', '/entries/invalidate', { body: { cache: 'default', tag: '..' }, headers: key }, 200],
+    ['POST', '/entries/clear', { body: { cache: 'default' } }, 403],
+    ['POST', '/entries/clear', { body: {}, headers: key }, 400],
+    ['POST', '/entries/clear', { body: { cache: 'default' }, headers: key }, 200],
     ['POST', '/supervisor', { body: { action: 'kill' } }, 403],
     ['POST', '/supervisor', { body: { action: 'kill' }, headers: key }, 200],
     ['POST', '/supervisor', { body: null, headers: key }, 400],
@@ -151,20 +168,34 @@ test('changes require the console key and the same origin; reads need no key', a
   t.equal((await send('POST', '/supervisor', { body, headers: key })).text, '{"action":"start","node":"n1"}')
 })
 
-test('the feed sends a fleet snapshot promptly, and reports when no node responds', async (t) => {
+test('the feed has a snapshot and the new samples, and no snapshot once no node responds', async (t) => {
   const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent' })
   t.teardown(() => endNode(node))
   const [port = 0] = await freePorts(1)
   const console = await ConsoleServer.open({ port, seeds: () => [node.clientUrl] })
   t.teardown(() => console.close())
-  let text = ''
-  for await (const chunk of await feedOf(console)) {
-    text += chunk
-    if (/event: picture\ndata: .*"name":"n1".*"figures".*\n/.test(text)) await node.cut()
-    if (text.includes('event: lost')) break
-  }
-  t.match(text, /^event: console\ndata: {"isLocal":false}\n\nevent: history\n/)
-  t.match(text, /event: lost\ndata: .*no node responded.*"wantsToken":false/)
+  const { samples, ...feed } = await feedWhen(console, hasFigures)
+  t.match(feed, { picture: { nodes: [{ name: 'n1' }] }, processes: [], hasKey: false })
+  const after = samples[0]?.at as number
+  t.ok((await feedWhen(console, hasFigures, `?after=${after}`)).samples.every(({ at }) => at > after))
+  await node.cut()
+  const { picture, loss } = await feedWhen(console, ({ loss }) => loss)
+  t.equal(picture, undefined)
+  t.match(loss, { text: 'No node responds.', detail: /connection refused/ })
+})
+
+test('the feed of a local fleet names its processes, and never advises starting another fleet', async (t) => {
+  const [port = 0, closedPort] = await freePorts(2)
+  const record = { name: 'node-1', phase: 'running', log: 'a private path' }
+  const seeds = () => [`http://127.0.0.1:${closedPort}`]
+  const console = await ConsoleServer.open({ port, seeds, askSupervisor: async () => [record] })
+  t.teardown(() => console.close())
+  const starting = await feedWhen(console, ({ loss }) => loss)
+  t.strictSame(starting.processes, [{ name: 'node-1', phase: 'running' }])
+  t.match(starting.loss, { text: 'No node responds.', detail: /connection refused\)$/ })
+  record.phase = 'stopped'
+  const { loss } = await feedWhen(console, ({ loss }) => loss?.areAllDown)
+  t.match(loss, { text: 'All nodes are down.', advice: / start node-1$/ })
 })
 
 test('the feed reaches nodes through the address map, and shows their advertised URLs', async (t) => {
@@ -175,12 +206,7 @@ test('the feed reaches nodes through the address map, and shows their advertised
   const address = `http://127.0.0.1:${nodePort}`
   const console = await ConsoleServer.open({ port, seeds: () => [address], addressMap: () => address })
   t.teardown(() => console.close())
-  let text = ''
-  for await (const chunk of await feedOf(console)) {
-    text += chunk
-    if (/event: picture\ndata: .*\n/.test(text)) break
-  }
-  t.match(text, new RegExp(`"name":"n1","url":"${url}".*"status":"alive".*"figures"`))
+  t.match((await feedWhen(console, hasFigures)).picture?.nodes, [{ name: 'n1', url, status: 'alive' }])
   t.match(await (await fetch(`${console.url}/v1/caches`)).json(), { caches: {} })
 })
 
@@ -190,19 +216,12 @@ test('if the nodes require an access token, the console asks for one, and reads 
   const tokens = join(folder, 'tokens')
   const token = (await called(['token', 'console', 'write', '--file', tokens], {})).stdout.trim()
   const { console, nodeUrl, send } = await open(t, { secrets: ['a secret of this very test'], tokens })
-  const waitForEvent = async (pattern: RegExp, query = '') => {
-    let text = ''
-    for await (const chunk of await feedOf(console, query)) {
-      text += chunk
-      if (pattern.test(text)) break
-    }
-    return text
-  }
-  await waitForEvent(/event: lost\ndata: .*"wantsToken":true/)
+  t.match(await feedWhen(console, ({ loss }) => loss), { loss: { text: /requires an access token/, wantsToken: true } })
   const key = keyOf(console)
   t.equal((await send('POST', '/token', { body: { token } })).status, 403)
   t.equal((await send('POST', '/token', { body: { token }, headers: key })).status, 204)
-  await waitForEvent(/event: picture/)
+  t.equal((await send('POST', '/token', { body: { token: 'rh_wrong' }, headers: key })).status, 401)
+  await feedWhen(console, hasFigures)
   t.equal((await send('POST', batch, { body: get })).status, 403)
   t.equal((await send('POST', batch, { body: get, headers: key })).status, 200)
   for (const path of ['/v1/events', '/v1/caches', '/v1/caches/default/keys', '/v1/caches/default/count?key=wrong'])
@@ -217,20 +236,19 @@ test('if the nodes require an access token, the console asks for one, and reads 
   t.teardown(() => client.close())
   await client.set('private-key', 'value')
   await Promise.all(Array.from({ length: 200 }, () => client.get('private-key')))
-  await waitForEvent(/"key":"private-key".*"name":"private-cache"/, `?key=${key[keyHeader]}`)
-  t.notMatch(await waitForEvent(/event: picture\ndata: .*"figures".*\n/), 'private-', 'the feed hides the names')
+  const hasNames = (feed: Feed) => /"key":"private-key".*"name":"private-cache"/.test(JSON.stringify(feed))
+  t.match(await feedWhen(console, hasNames, `?key=${key[keyHeader]}`), { hasKey: true })
+  t.notMatch(JSON.stringify(await feedWhen(console, hasFigures)), /private-/, 'the feed hides the names')
 })
 
-test('beyond 64 event streams, a page is asked to reconnect later', async (t) => {
-  const { console, send } = await open(t)
-  const streams = await Promise.all(Array.from({ length: 64 }, () => feedOf(console)))
-  for (const path of ['/feed', '/v1/events'])
-    t.match(await send('GET', path), {
-      status: 200,
-      headers: { 'content-type': 'text/event-stream' },
-      text: /^retry: /,
-    })
-  await Promise.all(streams.map((stream) => stream.cancel()))
+test('an event stream ends after the events so far, and the next one resumes it', async (t) => {
+  const { send } = await open(t)
+  const idsAfter = async (id?: string) => {
+    const { text } = await send('GET', '/v1/events', { headers: id === undefined ? {} : { 'last-event-id': id } })
+    return text.match(/(?<=^id: ).*/gm) ?? []
+  }
+  const [first] = (await until(async () => (await idsAfter()).join(), 'an event')).split(',')
+  t.notOk((await idsAfter(first)).includes(first as never))
 })
 
 test('the proxy tries the next node after a refused connection, but not after a request may have arrived', async (t) => {
@@ -242,7 +260,7 @@ test('the proxy tries the next node after a refused connection, but not after a 
   const targets = (first: number | undefined) => [{ url: `http://127.0.0.1:${first}` }, { url: nodeUrl }]
   const question = { method: 'GET', path: '/v1/caches', body: Buffer.alloc(0), token: undefined }
   t.match(await (await proxyRequest(question, targets(closedPort))).body.json(), { cacheCount: 0 })
-  await t.rejects(proxyRequest(question, targets(port)), { code: 'RINGHOLD_NO_NODES' })
+  await t.rejects(proxyRequest(question, targets(port)), { code: 'RINGHOLD_CONNECTION_LOST' })
 })
 
 test("listening on another machine's address is rejected", async (t) => {

@@ -1,6 +1,7 @@
-import { Ringhold } from '@ringhold/sdk'
+import { Ringhold, typedJson } from '@ringhold/sdk'
 import fc from 'fast-check'
 import { decode, type EntryEdit, encode, listEntries, readEntry, saveEntry } from '#cli/console/entries.js'
+import { locateKey } from '#cli/console/key-location.js'
 import { test } from '#tap'
 import { addNode } from '../../integration/in-process-fleet.ts'
 import { RedisClient } from '../../node/resp/redis-client.ts'
@@ -43,6 +44,37 @@ test('a group is shown as its keys, each with its own type and TTL, and cannot b
   await t.rejects(saveEntry(cache, key, { version, value, encoding }), { code: 'RINGHOLD_BAD_REQUEST' })
   await cache.set(key, Buffer.from([0xff]), { contentType })
   t.match(await readEntry(cache, key), { encoding: 'base64' }, 'a damaged group is shown as it is')
+})
+
+test('a value is saved as JSON only if the SDK can read it', async (t) => {
+  const node = await addNode(t, [], 'n1')
+  const cache = await Ringhold.connect({ nodes: [node.clientUrl] })
+  t.teardown(() => cache.close())
+  const refusal = { code: 'RINGHOLD_BAD_REQUEST' }
+  for (const contentType of ['application/json', 'Application/JSON; charset=utf-8', 'a/b+json', typedJson.contentType])
+    for (const value of ['{"a":1,}', '', '\ufeff1'])
+      await t.rejects(saveEntry(cache, 'k', { value, contentType }), refusal)
+  await t.rejects(saveEntry(cache, 'k', { value: '{"$bigint":"x"}', contentType: typedJson.contentType }), refusal)
+  const save = async (edit: EntryEdit) =>
+    saveEntry(cache, 'k', { version: (await readEntry(cache, 'k')).version, ...edit })
+  await cache.set('k', 'text')
+  await t.rejects(save({ contentType: 'application/json' }), refusal)
+  await cache.set('k', Buffer.from('{'), { contentType: 'application/json' })
+  t.equal(await save({ ttlMs: 60_000 }), 'saved', 'a value that was not edited is not checked')
+  t.equal(await save({ value: '{}' }), 'saved')
+})
+
+test('a key is located at the entry in which a node stores it', async (t) => {
+  const node = await addNode(t, [], 'n1', { respPort: 0 })
+  const client = await Ringhold.connect({ nodes: [node.clientUrl], cache: 'db16' })
+  t.teardown(() => client.close())
+  const redis = new RedisClient(t, node.respPort)
+  for (const name of ['plain', '{}empty', 'a{tag}b', 'é'.repeat(300), `{${'t'.repeat(600)}}`]) {
+    await redis.all('SELECT 16', 'FLUSHDB', ['SET', Buffer.from(name).toString('latin1'), '1'])
+    const { key, group = key, alwaysGroups } = await locateKey('db16', name)
+    t.strictSame([(await client.keys().next()).value, alwaysGroups], [group, true], name.slice(0, 9))
+  }
+  t.strictSame(await locateKey('db15', 'bin\uf7ff'), { key: 'bin\uf7ff', alwaysGroups: false })
 })
 
 test('saving an entry changes only the edited fields', async (t) => {

@@ -1,4 +1,4 @@
-import { type KeyPage, KeySearch, searchTextOf } from '#cli/console/key-search.js'
+import { type KeyPage, type KeyQuery, KeySearch } from '#cli/console/key-search.js'
 import { test } from '#tap'
 
 const odd = String.raw`a[1]*?\b`
@@ -17,25 +17,30 @@ async function matchesOf(search: KeySearch): Promise<string[]> {
   return found
 }
 
-test('text with a wildcard must match the whole key, and other text is a prefix', async (t) => {
-  const rows: [text: string, expected: RegExp, isPrefix: boolean][] = [
-    ['', /^/, true],
-    ['user:24', /^user:24/, true],
-    ['user:24*', /^user:24/, true],
-    ['user:24?', /^user:24.$/, false],
-    ['user:*7*', /7/, false],
-    ['*2499', /2499$/, false],
-    [searchTextOf(odd), /^a\[/, true],
+test('a prefix is literal text, and a pattern must match the whole key', async (t) => {
+  const rows: [by: KeyQuery['by'], text: string, expected: RegExp, isPrefix: boolean][] = [
+    ['prefix', '', /^/, true],
+    ['prefix', 'user:24', /^user:24/, true],
+    ['prefix', 'user:24*', /^$/, true],
+    ['prefix', odd, /^a\[/, true],
+    ['pattern', '', /^/, true],
+    ['pattern', 'user:24', /^user:24$/, false],
+    ['pattern', 'user:24*', /^user:24/, true],
+    ['pattern', 'user:24?', /^user:24.$/, false],
+    ['pattern', 'user:*7*', /7/, false],
+    ['pattern', '*2499', /2499$/, false],
+    ['pattern', odd, /^a1/, false],
+    ['pattern', String.raw`a\[1]\**`, /^a\[/, true],
   ]
-  for (const [text, expected, isPrefix] of rows) {
-    const search = new KeySearch(text)
+  for (const [by, text, expected, isPrefix] of rows) {
+    const search = new KeySearch({ by, text })
     t.equal((await matchesOf(search)).join(), stored.filter((key) => expected.test(key)).join(), text)
     t.equal(search.isPrefix, isPrefix)
   }
 })
 
 test('a failed step loses no key', async (t) => {
-  const search = new KeySearch('user:?')
+  const search = new KeySearch({ by: 'pattern', text: 'user:?' })
   await t.rejects(search.step(7, readPage, () => Promise.reject(new Error('aborted'))))
   t.strictSame(await matchesOf(search), stored.slice(0, 10))
 })

@@ -1,7 +1,8 @@
 /** Shows a hash, a set or a sorted set as a table with search and paging. A click on a name opens its form. */
 import { countText, plural } from '../../output/format.ts'
 import type { ElementPage, ElementRow, PageQuery } from '../collection-pages.ts'
-import { type CollectionKey, elementForm, formatTitles, nounOf, shortText } from './element-form.ts'
+import { actionButton, mayDiscard } from './actions.ts'
+import { type CollectionKey, type ElementForm, elementForm, formatTitles, nounOf, shortText } from './element-form.ts'
 import { el, field } from './elements.ts'
 import { keyButton } from './key-links.ts'
 import type { Live } from './live.ts'
@@ -28,6 +29,7 @@ export class CollectionView {
   /** The query of the table. It is independent of the search form, which the user may have edited since. */
   #query: Required<PageQuery>
   #summary = ''
+  #form: ElementForm | undefined
 
   /** `onChange` receives the number of elements after each change. */
   constructor(live: Live, collection: CollectionKey, onChange: (size: number) => void) {
@@ -42,8 +44,7 @@ export class CollectionView {
       keyOf: (row) => JSON.stringify(row),
       columns: columnsOf(collection, (row) => this.#edit(row)),
     })
-    const add = el('button', { type: 'button', click: () => this.#edit(undefined) }, `Add ${nounOf(collection)}`)
-    add.disabled = !live.canChange
+    const add = actionButton(live, `Add ${nounOf(collection)}`, () => this.#edit(undefined))
     const submit = (event: Event) => {
       event.preventDefault()
       this.#find()
@@ -63,6 +64,11 @@ export class CollectionView {
       el('div', { class: 'row pager' }, this.#status.element, this.#previous, this.#next),
       this.#table.element,
     )
+  }
+
+  /** Whether the form of an element has unsaved edits. */
+  get isEdited(): boolean {
+    return this.#form?.isEdited() ?? false
   }
 
   focus(): void {
@@ -102,20 +108,27 @@ export class CollectionView {
   }
 
   #edit(row: ElementRow | undefined): void {
+    if (!mayDiscard(this.isEdited)) return
     const close = () => {
-      if (form.isConnected) this.focus()
-      form.remove()
+      if (form !== this.#form) return
+      this.#form = undefined
+      this.#editor.replaceChildren()
+      this.focus()
     }
     const onChange = (message: string, size: number) => {
       close()
       if (size > 0) this.load(message)
       this.#onChange(size)
     }
-    const form = elementForm(this.#live, { collection: this.collection, row, onChange, onCancel: close })
-    this.#editor.replaceChildren(form)
+    const onCancel = () => {
+      if (mayDiscard(this.isEdited)) close()
+    }
+    const form: ElementForm = elementForm(this.#live, { collection: this.collection, row, onChange, onCancel })
+    this.#form = form
+    this.#editor.replaceChildren(form.element)
     // An earlier "Saved" would seem to be about this edit.
     this.#status.show(this.#summary)
-    const inputs = [...form.querySelectorAll<HTMLElement>('textarea, input')]
+    const inputs = [...form.element.querySelectorAll<HTMLElement>('textarea, input')]
     inputs.at(row ? -1 : 0)?.focus()
   }
 }

@@ -2,6 +2,7 @@
 import type { ElementEdit, ElementResult } from '../collection-edits.ts'
 import type { ElementPage, ElementRow } from '../collection-pages.ts'
 import type { Cell } from '../value-text.ts'
+import { actionButton, guarded } from './actions.ts'
 import { el, field } from './elements.ts'
 import { visibleText } from './key-links.ts'
 import type { Live } from './live.ts'
@@ -20,6 +21,11 @@ export interface ElementFormOptions {
   /** Receives a sentence about the change, and the number of elements that are left. */
   readonly onChange: (message: string, size: number) => void
   readonly onCancel: () => void
+}
+
+export interface ElementForm {
+  readonly element: HTMLFormElement
+  isEdited(): boolean
 }
 
 export const formatTitles: Readonly<Record<Cell['format'], string>> = {
@@ -43,10 +49,10 @@ export function nounOf({ type }: CollectionKey): string {
   return type === 'hash' ? 'field' : 'member'
 }
 
-export function elementForm(live: Live, { collection, row, onChange, onCancel }: ElementFormOptions): HTMLFormElement {
+export function elementForm(live: Live, { collection, row, onChange, onCancel }: ElementFormOptions): ElementForm {
   const noun = nounOf(collection)
-  const name = cellInput('Name', nameFormats, row?.name)
-  const value = valueInput(collection, row?.value)
+  const name = cellInput(live, 'Name', nameFormats, row?.name)
+  const value = valueInput(live, collection, row?.value)
   const status = new StatusLine()
   let shown = row?.value
 
@@ -75,39 +81,37 @@ export function elementForm(live: Live, { collection, row, onChange, onCancel }:
           )
       }
     })
-  const submit = (event: Event) => {
-    event.preventDefault()
-    if (row === undefined) void send({ action: 'add', name: name.read(), value: value?.read() })
-    else void send({ action: 'change', name: row.name, newName: name.edited(), value: value?.edited(), shown })
-  }
-  const whereAllowed: Record<string, string> = live.canChange ? {} : { disabled: '' }
-  const remove =
-    row &&
-    el(
-      'button',
-      { type: 'button', ...whereAllowed, click: () => send({ action: 'remove', name: row.name, shown }) },
-      `Remove ${noun}`,
-    )
+  const store = () =>
+    row === undefined
+      ? send({ action: 'add', name: name.read(), value: value?.read() })
+      : send({ action: 'change', name: row.name, newName: name.edited(), value: value?.edited(), shown })
+  const remove = row && actionButton(live, `Remove ${noun}`, () => send({ action: 'remove', name: row.name, shown }))
   if (shown?.codec) status.show(`The value is encoded as ${shown.codec}, and keeps that codec.`)
 
-  const save = el('button', { class: 'main', ...whereAllowed }, `Save ${noun}`)
+  const save = actionButton(live, `Save ${noun}`, store, { type: 'submit', class: 'main' })
   // A text area with one line looks like an input field, so Enter saves there too. Shift+Enter adds a line.
   const keydown = (event: Event) => {
     const { key, shiftKey, isComposing, target } = event as KeyboardEvent
+    if (key === 'Escape' && !isComposing) {
+      event.stopPropagation()
+      onCancel()
+    }
     if (key !== 'Enter' || shiftKey || isComposing) return
     if (!(target instanceof HTMLTextAreaElement) || target.value.includes('\n')) return
     event.preventDefault()
     save.click()
   }
 
-  return el(
+  const element = el(
     'form',
-    { class: 'element', 'aria-label': row ? `Edit ${noun}` : `New ${noun}`, submit, keydown },
+    { class: 'element', 'aria-label': row ? `Edit ${noun}` : `New ${noun}`, keydown },
     name.element,
     value?.element ?? '',
     status.element,
     el('div', { class: 'row' }, save, remove ?? '', el('button', { type: 'button', click: onCancel }, 'Cancel')),
   )
+  const isEdited = (input: CellInput | undefined) => (row ? input?.edited() !== undefined : Boolean(input?.read().text))
+  return { element, isEdited: () => [name, value].some(isEdited) }
 }
 
 interface CellInput {
@@ -117,12 +121,12 @@ interface CellInput {
   edited(): Cell | undefined
 }
 
-function valueInput({ type }: CollectionKey, cell: Cell | undefined): CellInput | undefined {
-  if (type === 'hash') return cellInput('Value', [...nameFormats, 'number', 'json'], cell)
-  return type === 'zset' ? cellInput('Score', ['number'], cell) : undefined
+function valueInput(live: Live, { type }: CollectionKey, cell: Cell | undefined): CellInput | undefined {
+  if (type === 'hash') return cellInput(live, 'Value', [...nameFormats, 'number', 'json'], cell)
+  return type === 'zset' ? cellInput(live, 'Score', ['number'], cell) : undefined
 }
 
-function cellInput(title: string, formats: readonly Cell['format'][], cell: Cell | undefined): CellInput {
+function cellInput(live: Live, title: string, formats: readonly Cell['format'][], cell: Cell | undefined): CellInput {
   const id = `element-${title.toLowerCase()}`
   const hasChoice = formats.length > 1
   const rows = String(cell?.text.split('\n', linesMax).length ?? 1)
@@ -132,6 +136,7 @@ function cellInput(title: string, formats: readonly Cell['format'][], cell: Cell
     { id: `${id}-type` },
     ...formats.map((value) => el('option', { value }, formatTitles[value])),
   )
+  for (const control of [text, format]) guarded(live, control)
   if (cell !== undefined) {
     text.value = cell.text
     format.value = cell.format

@@ -2,6 +2,7 @@
  * Helpers for creating and updating DOM elements. Strings are always inserted as text, so cached data cannot inject
  * HTML.
  */
+import type { FleetSnapshot } from '../fleet-snapshot.ts'
 
 type Attributes = Readonly<Record<string, string | ((event: Event) => void)>>
 
@@ -36,6 +37,12 @@ export interface Component<T> {
   update(item: T): void
   /** Releases the component's resources when its view is closed. */
   close?(): void
+}
+
+/** A view of the page. While the page has no current snapshot, only its children with the class `lasting` are shown. */
+export interface ViewPart extends Component<FleetSnapshot> {
+  /** Is called in place of `update` while the page has no current snapshot. */
+  pause?(): void
 }
 
 /**

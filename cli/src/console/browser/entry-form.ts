@@ -4,10 +4,12 @@ import type { SettingsEdit } from '../collection-edits.ts'
 import type { EntryEdit, ShownEntry } from '../entries.ts'
 import type { EntryFacts } from '../entry-facts.ts'
 import { type FormattedJson, formatJson } from '../json-layout.ts'
+import { actionButton, failWith, guarded, mayDiscard } from './actions.ts'
 import { CollectionView } from './collection-view.ts'
+import { nounOf } from './element-form.ts'
 import { el, field } from './elements.ts'
 import { visibleText } from './key-links.ts'
-import type { Live, Wanted } from './live.ts'
+import type { Live } from './live.ts'
 import { StatusLine } from './status-line.ts'
 
 /** Formats a duration roughly, such as an entry's remaining TTL. */
@@ -48,11 +50,20 @@ interface Target {
   view?: CollectionView | undefined
 }
 
+export interface EntryFormListeners {
+  /** Is called after the form has stored or deleted an entry, with a sentence if the form has closed. */
+  readonly onChange: (message: string) => void
+  /** Is called when the form shows another key, or closes. */
+  readonly onToggle: () => void
+  /** Is called when the form closes while it has the focus, with the key that it showed. */
+  readonly onLeave: (key: string | undefined) => void
+}
+
 export class EntryForm {
   readonly element: HTMLElement
   readonly #live: Live
-  readonly #onChange: () => void
-  readonly #onToggle: () => void
+  readonly #listeners: EntryFormListeners
+  readonly #title = el('h3')
   readonly #key = el('input', {
     id: 'entry-key',
     form: 'entry-form',
@@ -60,6 +71,7 @@ export class EntryForm {
     autocomplete: 'off',
     spellcheck: 'false',
   })
+  readonly #keyField = field('Key', this.#key)
   readonly #value = el('textarea', { id: 'entry-value', spellcheck: 'false' })
   readonly #valueField = field('Value', this.#value)
   /** Holds the table of a collection, or the facts about a limiter or a lock, in place of the Value field. */
@@ -68,26 +80,31 @@ export class EntryForm {
   readonly #ttl = el('input', { id: 'entry-ttl', type: 'number', min: '0.001', step: 'any', placeholder: 'none' })
   readonly #tags = el('textarea', { id: 'entry-tags', rows: '2', placeholder: 'one per line', spellcheck: 'false' })
   readonly #status = new StatusLine()
-  readonly #save = el('button', { class: 'main' }, 'Save')
-  readonly #delete = el(
+  readonly #save: HTMLButtonElement
+  readonly #delete: HTMLButtonElement
+  readonly #reload = el(
     'button',
-    { type: 'button', click: () => this.#status.run('Deleting …', () => this.#remove()) },
-    'Delete',
+    { type: 'button', click: () => mayDiscard(this.isEdited) && this.#refresh() },
+    'Reload',
   )
-  readonly #reload = el('button', { type: 'button', click: () => this.#refresh() }, 'Reload')
   /** The text of each field right after the entry was loaded, from which the form tells what the user has changed. */
   #loaded = new Map<Field, string>()
+  /** Whether the user has typed a TTL. The same number counts as a change, because the entry's TTL has fallen since. */
+  #isTtlTyped = false
   #target: Target = { cache: '' }
 
-  /** `onChange` is called after the form has stored or deleted an entry, and `onToggle` when it opens or closes. */
-  constructor(live: Live, onChange: () => void, onToggle: () => void) {
+  constructor(live: Live, listeners: EntryFormListeners) {
     this.#live = live
-    this.#onChange = onChange
-    this.#onToggle = onToggle
-    if (!live.canChange) for (const button of [this.#save, this.#delete]) button.disabled = true
+    this.#listeners = listeners
+    const save = () => this.#status.run('Saving …', () => this.#store())
+    this.#save = actionButton(live, 'Save', save, { type: 'submit', class: 'main' })
+    this.#delete = actionButton(live, 'Delete', () => this.#remove())
+    this.#ttl.addEventListener('input', () => {
+      this.#isTtlTyped = true
+    })
     const form = el(
       'form',
-      { id: 'entry-form', submit: (event) => this.#submit(event) },
+      { id: 'entry-form' },
       this.#valueField,
       el(
         'div',
@@ -106,32 +123,73 @@ export class EntryForm {
         el('button', { type: 'button', click: () => this.close() }, 'Close'),
       ),
     )
-    this.element = el('div', { class: 'entry', hidden: '' }, field('Key', this.#key), this.#contents, form)
+    const keydown = (event: Event) => {
+      const { key, isComposing } = event as KeyboardEvent
+      if (key === 'Escape' && !isComposing) this.close()
+    }
+    const parts = [this.#title, this.#keyField, this.#contents, form]
+    this.element = el('div', { class: 'entry', hidden: '', tabindex: '-1', keydown }, ...parts)
   }
 
-  /** The cache and the key that the form shows, or undefined if it is closed. */
-  get opened(): Wanted | undefined {
-    return this.element.hidden ? undefined : this.#target
+  /** The key that the form shows. Undefined if it is closed, or shows a new key. */
+  get key(): string | undefined {
+    return this.element.hidden ? undefined : this.#target.key
   }
 
-  /** Opens the form with a key's current value, or with empty fields for a new entry if `key` is undefined. */
+  /** Whether the form has edits that are not saved. */
+  get isEdited(): boolean {
+    if (this.element.hidden) return false
+    return this.#target.view?.isEdited || [...this.#loaded.keys()].some((field) => this.#isChanged(field))
+  }
+
+  /**
+   * Opens the form with a key's current value, or with empty fields for a new entry if `key` is undefined. It does nothing
+   * if the user wants to keep unsaved edits.
+   */
   async open(cache: string, key: string | undefined): Promise<void> {
+    if (!mayDiscard(this.isEdited)) return
     this.element.hidden = false
     this.#target = { cache, key }
-    this.#onToggle()
+    this.#listeners.onToggle()
     this.#show(undefined)
     this.#status.abort()
     this.#status.show('')
     if (key === undefined) this.#key.focus()
-    else await this.#refresh()
+    else {
+      this.element.focus()
+      await this.#refresh()
+    }
   }
 
-  close(): void {
+  /** Closes the form. Returns false, and stays open, if the user wants to keep unsaved edits. */
+  close(): boolean {
+    if (!mayDiscard(this.isEdited)) return false
+    this.#hide()
+    return true
+  }
+
+  /** Closes the form if it shows an entry that has just been deleted. */
+  closeIf(cache: string, isDeleted: (entry: ShownEntry) => boolean): void {
+    const { entry } = this.#target
+    if (cache === this.#target.cache && entry && isDeleted(entry)) this.#hide()
+  }
+
+  #hide(): void {
+    const hasFocus = this.element.contains(document.activeElement)
+    const { key } = this.#target
     this.element.hidden = true
-    this.#onToggle()
+    this.#target = { cache: '' }
+    this.#listeners.onToggle()
+    if (hasFocus) this.#listeners.onLeave(key)
+  }
+
+  #isChanged(field: Field): boolean {
+    return field.value !== this.#loaded.get(field) || (field === this.#ttl && this.#isTtlTyped && field.value !== '')
   }
 
   #refresh(): Promise<void> {
+    // A reload drops the edits of a collection's element too.
+    if (this.#target.view?.isEdited) this.#target.view = undefined
     return this.#status.run('Loading the entry …', () => this.#load(this.#target))
   }
 
@@ -150,10 +208,11 @@ export class EntryForm {
   }
 
   #show(entry: ShownEntry | undefined): void {
-    const { key } = this.#target
+    const { cache, key } = this.#target
     this.#target.entry = entry
-    this.#key.value = key ?? ''
-    this.#key.readOnly = key !== undefined
+    this.#title.textContent = key === undefined ? `New key in cache “${cache}”` : `Key ${nameOf(this.#target)}`
+    this.#key.value = ''
+    this.#keyField.hidden = this.#key.disabled = key !== undefined
     this.#delete.hidden = this.#reload.hidden = key === undefined
     this.#target.json = entry?.encoding === 'text' ? formatJson(entry.value) : undefined
     this.#value.value = this.#target.json?.text ?? entry?.value ?? ''
@@ -162,7 +221,9 @@ export class EntryForm {
     this.#type.value = entry?.contentType ?? ''
     this.#ttl.value = entry?.ttlMs === undefined ? '' : String(Math.ceil(entry.ttlMs / 1000))
     this.#tags.value = entry?.tags.map(tagText).join('\n') ?? ''
-    this.#loaded = new Map([this.#value, this.#type, this.#ttl, this.#tags].map((field) => [field, field.value]))
+    const fields = [this.#key, this.#value, this.#type, this.#ttl, this.#tags]
+    this.#loaded = new Map(fields.map((field) => [field, field.value]))
+    this.#isTtlTyped = false
     const view = entry && this.#viewOf(this.#target, entry)
     this.#target.view = view
     view?.load()
@@ -173,10 +234,13 @@ export class EntryForm {
     this.#save.textContent = view ? 'Save TTL and tags' : 'Save'
     this.#delete.textContent = view ? 'Delete key' : 'Delete'
     // The state of a group, a limiter, a lock or a stale value depends on its TTL, so none of its fields can be edited.
-    const isReadOnly = entry?.encoding === 'group' || entry?.facts !== undefined || entry?.state !== undefined
+    // Neither can a key that has not been read, because its fields are empty.
+    const isReadOnly =
+      entry === undefined
+        ? key !== undefined
+        : entry.encoding === 'group' || entry.facts !== undefined || entry.state !== undefined
     this.#save.hidden = isReadOnly
-    for (const field of this.#loaded.keys()) field.readOnly = isReadOnly
-    if (view) this.#type.readOnly = true
+    for (const field of fields) guarded(this.#live, field, isReadOnly || (view !== undefined && field === this.#type))
   }
 
   /** Returns the table of a collection. It keeps its search and its page when the entry is reloaded. */
@@ -184,43 +248,44 @@ export class EntryForm {
     if (type !== 'hash' && type !== 'set' && type !== 'zset') return undefined
     if (target.view?.collection.type === type) return target.view
     return new CollectionView(this.#live, { cache: target.cache, key, type }, (size) => {
-      this.#onChange()
+      this.#listeners.onChange(size === 0 ? `Deleted ${nameOf(target)}, because it became empty.` : '')
       if (target !== this.#target) return
-      if (size === 0) this.close()
+      if (size === 0) this.#hide()
       else void this.#status.run('Loading the entry …', () => this.#read(target).then(summaryOf))
     })
   }
 
-  #submit(event: Event): void {
-    event.preventDefault()
-    void this.#status.run('Saving …', () => this.#store())
-  }
-
   async #store(): Promise<string> {
     const target = this.#target
-    // Read the key from the input field only for a new entry. The field would drop any line breaks in an existing key.
     const { cache, key = this.#key.value } = target
     const [path, edit] = target.view
       ? ['/collections/settings', this.#settingsEdit(target.view)]
       : ['/entries/save', this.#edit()]
-    const result = await this.#live.ask<string>('POST', path, { cache, key, ...edit })
+    const result = await this.#live.ask<string>('POST', path, { cache, key, ...edit }).catch(failWith('Saving failed.'))
     if (result === 'busy')
       throw new Error(
         'Not saved: removing a tag or the TTL rewrites the key, and other clients keep changing it. Try again when it is less busy.',
       )
     if (result === 'conflict') {
       const cause = target.entry ? 'the key was changed or deleted after you opened it' : 'the key already exists'
-      throw new Error(`Not saved: ${cause}. Open it from the list to see its current value.`)
+      throw new Error(
+        `Not saved: ${cause}. ${target.entry ? 'Reload it' : 'Open it from the list'} to see its current value.`,
+      )
     }
-    if (result === 'unchanged') return 'Already saved. You have not changed any field.'
+    if (result === 'unchanged') {
+      if (target.view === undefined) return 'Already saved. You have not changed any field.'
+      return `The TTL and the tags are unchanged.${unsavedText(target.view)}`
+    }
     target.key = key
-    this.#onChange()
-    return `Saved. ${await this.#load(target).catch(() => 'The key could not be read back.')}`
+    this.#listeners.onToggle()
+    this.#listeners.onChange('')
+    const summary = await this.#load(target).catch(() => 'The key could not be read back.')
+    return `Saved. ${summary}${unsavedText(target.view)}`
   }
 
   #edit(): EntryEdit {
     const { entry, json } = this.#target
-    const isChanged = (field: Field) => field.value !== this.#loaded.get(field)
+    const isChanged = (field: Field) => this.#isChanged(field)
     const ttlMs = this.#ttl.value === '' ? null : Math.round(this.#ttl.valueAsNumber * 1000)
     return {
       ...(entry && { version: entry.version, encoding: entry.encoding }),
@@ -238,13 +303,37 @@ export class EntryForm {
     return { type, ttlMs, addedTags, removedTags: shown.filter((tag) => !tags.includes(tag)) }
   }
 
-  async #remove(): Promise<string> {
-    const { cache, key } = this.#target
-    await this.#live.deleteKeys(cache, [key as string])
-    this.#onChange()
-    this.close()
-    return ''
+  async #remove(): Promise<void> {
+    const target = this.#target
+    const { cache, key, entry } = target
+    if (!confirm(`Delete ${nameOf(target)}?`)) return
+    await this.#status.run('Deleting …', async () => {
+      const count = await this.#live
+        .ask<number>('POST', '/entries/delete', { cache, keys: [key] })
+        .catch(failWith('The delete failed.'))
+      // The nodes do not count a stale value or a cached miss as a deleted key.
+      const isDeleted = count > 0 || entry?.state !== undefined
+      const message = isDeleted
+        ? `Deleted ${nameOf(target)}.`
+        : `Nothing was deleted: ${nameOf(target)} was already gone.`
+      // The key's row is about to go, so the focus must not return to it.
+      target.key = undefined
+      if (target === this.#target) this.#hide()
+      this.#listeners.onChange(message)
+      return ''
+    })
   }
+}
+
+function nameOf({ cache, key = '' }: Target): string {
+  return `“${visibleText(key)}” in cache “${cache}”`
+}
+
+/** Returns a reminder if the form of a collection's element has edits, which Save TTL and tags leaves out. */
+function unsavedText(view: CollectionView | undefined): string {
+  if (!view?.isEdited) return ''
+  const noun = nounOf(view.collection)
+  return ` Your edit of the ${noun} is not saved yet; select Save ${noun}.`
 }
 
 function summaryOf({ version, bytes, ttlMs, state }: ShownEntry): string {

@@ -65,7 +65,7 @@ export function events(): Component<FleetSnapshot> {
     }
     feed.addEventListener('error', () => {
       if (feed?.readyState === EventSource.CLOSED)
-        status.show('No node is streaming events. Older Ringhold versions do not support this.')
+        status.show('No node sends its events to the console. Trying again …', 'bad')
     })
   }
   return {

@@ -1,161 +1,167 @@
 /**
- * The Experiment view, for trying out failover on a local fleet: fill it, kill a node, restart the node, and add
- * another.
+ * Runs the steps of the failover experiment, and logs what they really did. After each step it waits until the fleet has
+ * recovered, and counts its keys. It belongs to the page, so it goes on while another view is shown.
  */
-import { countText, secondsText } from '../../output/format.ts'
-import type { FleetSnapshot, NodeSnapshot } from '../fleet-snapshot.ts'
-import { type Component, el, setText } from './elements.ts'
-import type { Live } from './live.ts'
-import { nodeColumns } from './node-name.ts'
+import { countText, plural, secondsText } from '../../output/format.ts'
+import type { FleetSnapshot } from '../fleet-snapshot.ts'
+import { failWith } from './actions.ts'
+import { cachePath, type Live } from './live.ts'
 import { metricSumOf } from './sums.ts'
-import { numberColumn, Table } from './table.ts'
 
-const entriesToFill = 5_000
-const entriesAtOnce = 500
+/** The experiment has a cache of its own, so that it neither overwrites nor counts the user's keys. */
+export const experimentCache = 'ringhold-experiment'
+export const keysToWrite = 5_000
+
+const keysAtOnce = 500
 const linesMax = 30
+/** Timeout for counting the keys, which waits for every node. */
+const countMsMax = 3_000
 
-/** A condition to wait for in later fleet snapshots, and the message to log once it holds. */
-interface Expectation {
-  readonly since: number
-  readonly isSeen: (fleet: FleetSnapshot) => boolean
-  readonly text: (seconds: string) => string
+export interface LogLine {
+  readonly id: number
+  readonly at: number
+  readonly text: string
 }
 
-export function experiment(live: Live): Component<FleetSnapshot> {
-  const total = el('p', { class: 'total' })
-  const log = el('ol', { class: 'log', 'aria-live': 'polite', 'aria-label': 'Experiment log' })
-  let awaited: readonly Expectation[] = []
+/** The reply of the supervisor. `changed` is false if the node was in the requested state already. */
+interface Change {
+  readonly node: { readonly name: string }
+  readonly changed: boolean
+}
 
-  const addLogLine = (text: string) => {
-    log.prepend(el('li', {}, el('time', {}, new Date().toTimeString().slice(0, 8)), text))
-    while (log.children.length > linesMax) log.lastChild?.remove()
-  }
-  const expect = (isSeen: Expectation['isSeen'], text: Expectation['text']) => {
-    awaited = [...awaited, { since: performance.now(), isSeen, text }]
-  }
-  const run = async (button: HTMLButtonElement, task: () => Promise<void>) => {
-    button.disabled = true
-    await task().catch((error: Error) => addLogLine(error.message))
-    button.disabled = !live.canChange
-  }
-  const supervise = (request: object) => live.ask<{ node: { name: string } }>('POST', '/supervisor', request)
-  const whole = 'All keys are fully replicated'
+interface Step {
+  readonly since: number
+}
 
-  const fill = async () => {
-    const startedAt = performance.now()
-    let failed = 0
-    for (let first = 1; first <= entriesToFill; first += entriesAtOnce) {
-      const commands = Array.from({ length: entriesAtOnce }, (_, at) => {
+export class Experiment {
+  /** The log, newest line first. */
+  lines: readonly LogLine[] = []
+  readonly #live: Live
+  /** The nodes whose start or end the fleet has not noticed yet, by name. */
+  readonly #awaited = new Map<string, Step & { readonly isStart: boolean }>()
+  /** The latest step, until the keys have been counted after it. */
+  #uncounted: Step | undefined
+  /** The number of the experiment's keys at the latest count. */
+  #keys: number | undefined
+  #isCounting = false
+
+  constructor(live: Live) {
+    this.#live = live
+  }
+
+  log(text: string): void {
+    this.lines = [{ id: (this.lines[0]?.id ?? 0) + 1, at: Date.now(), text }, ...this.lines].slice(0, linesMax)
+  }
+
+  async write(): Promise<void> {
+    const since = performance.now()
+    let stored = 0
+    for (let first = 1; first <= keysToWrite; first += keysAtOnce) {
+      const commands = Array.from({ length: keysAtOnce }, (_, at) => {
         const key = `key:${first + at}`
         return { type: 'set', key, value: `This is the value of ${key}.` }
       })
-      const { outcomes } = await live.ask<{ outcomes: { status: number }[] }>('POST', '/v1/caches/default/batch', {
-        commands,
-      })
-      failed += outcomes.filter(({ status }) => status >= 400).length
+      const { outcomes } = await this.#live
+        .ask<{ outcomes: { status: number }[] }>('POST', cachePath(experimentCache, 'batch'), { commands })
+        .catch(failWith(`Writing stopped after ${plural(stored, 'key')}.`))
+      stored += outcomes.filter(({ status }) => status < 400).length
     }
-    addLogLine(
-      `Stored ${countText(entriesToFill - failed)} keys in ${secondsText(performance.now() - startedAt)}; ${failed} failed.`,
-    )
-  }
-  const kill = async (node: string) => {
-    addLogLine(`Killed ${node} with SIGKILL.`)
-    expect(
-      ({ nodes }) => nodes.some(({ name, status }) => name === node && status === 'dead'),
-      (after) => `The other nodes detected that ${node} is down after ${after}.`,
-    )
-    expect(
-      (fleet) => fleet.nodes.some(({ name, status }) => name === node && status === 'dead') && isFullyReplicated(fleet),
-      (after) => `${whole} again after ${after}.`,
-    )
-    await supervise({ action: 'kill', node, signal: 'SIGKILL' })
-  }
-  const start = async (request: object) => {
-    const { node } = await supervise(request)
-    addLogLine(`Started ${node.name}.`)
-    const isAlive = ({ nodes }: FleetSnapshot) =>
-      nodes.some(({ name, status }) => name === node.name && status === 'alive')
-    expect(isAlive, (after) => `${node.name} joined the fleet after ${after}.`)
-    expect(
-      (fleet) => isAlive(fleet) && isFullyReplicated(fleet),
-      (after) => `${whole}, and rebalancing to ${node.name} finished after ${after}.`,
-    )
+    const failed = stored < keysToWrite ? ` ${plural(keysToWrite - stored, 'write')} failed.` : ''
+    this.log(`Stored ${plural(stored, 'key')} in ${elapsedText({ since })}.${failed}`)
+    // A count during a recovery would hide a loss.
+    this.#keys = this.#uncounted ? Math.max(stored, this.#keys ?? 0) : await this.#count()
   }
 
-  const act = (text: string, task: () => Promise<void>, attributes = {}) => {
-    const button = el('button', { ...attributes, click: () => run(button, task) }, text)
-    button.disabled = !live.canChange
-    return button
+  async kill(node: string): Promise<void> {
+    const { changed } = await this.#step({ action: 'kill', node, signal: 'SIGKILL' }, `${node} was not killed.`)
+    this.log(changed ? `Killed ${node} with SIGKILL.` : `${node} was already stopped.`)
   }
-  const nodes = new Table<NodeSnapshot>({
-    label: 'Nodes',
-    keyOf: ({ name }) => name,
-    columns: [
-      ...nodeColumns(live),
-      numberColumn('Keys', ({ figures }) => figures?.entries),
-      {
-        title: 'Distribution',
-        class: 'wide optional',
-        create: () => el('i', { class: 'bar', 'aria-hidden': 'true' }),
-        update: (cell, { name, figures }) => {
-          const { style } = cell.firstChild as HTMLElement
-          style.background = live.colours.of(name)
-          style.width = `${(100 * (figures?.entries ?? 0)) / Math.max(1, fullest)}%`
-        },
-      },
-      numberColumn('Replicas', ({ figures }) => figures?.replicas, countText, 'optional'),
-      {
-        title: 'Action',
-        class: 'number',
-        update: (cell, { name, isOnRing, status }) => {
-          const verb = status === 'joining' || (isOnRing && status !== 'unreachable') ? 'Kill' : 'Start'
-          const task = () => (verb === 'Kill' ? kill(name) : start({ action: 'start', node: name }))
-          if (cell.textContent !== verb) cell.replaceChildren(act(verb, task, { 'aria-label': `${verb} ${name}` }))
-        },
-      },
-    ],
-  })
-  let fullest = 0
 
-  return {
-    element: el(
-      'section',
-      {},
-      el('h2', {}, 'Try a failover'),
-      el(
-        'p',
-        {},
-        'Write some keys, kill a node, and watch the other nodes take over its keys. Then restart it, or add another node.',
-      ),
-      el(
-        'div',
-        { class: 'row' },
-        act(`Write ${countText(entriesToFill)} keys`, fill, { class: 'main' }),
-        act('Add a node', () => start({ action: 'add' })),
-      ),
-      total,
-      nodes.element,
-      log,
-    ),
-    update: (fleet) => {
-      fullest = Math.max(...fleet.nodes.map(({ figures }) => figures?.entries ?? 0))
-      const keys = metricSumOf(fleet.nodes, ({ entries }) => entries)
-      const copies = metricSumOf(fleet.nodes, ({ replicas }) => replicas)
-      setText(total, `${countText(keys)} keys, plus ${countText(copies)} replicas on other nodes`)
-      nodes.update(fleet.nodes)
-      const seen = awaited.filter(({ isSeen }) => isSeen(fleet))
-      awaited = awaited.filter((each) => !seen.includes(each))
-      for (const { since, text } of seen) addLogLine(text(secondsText(performance.now() - since)))
-    },
+  /** Starts a node that is down, or a new one. */
+  async start(name?: string): Promise<void> {
+    const request = name === undefined ? { action: 'add' } : { action: 'start', node: name }
+    const { node, changed } = await this.#step(request, `${name ?? 'The new node'} was not started.`)
+    this.log(changed ? `Started ${node.name}.` : `${node.name} was already running.`)
+  }
+
+  /** Logs what the fleet's latest state says about the steps so far. */
+  update(): void {
+    const { picture, processes } = this.#live
+    if (this.#uncounted === undefined || processes.length === 0) return
+    for (const [name, step] of this.#awaited) {
+      const status = picture?.nodes.find((node) => node.name === name)?.status
+      const hasFailed = processes.some((each) => each.name === name && each.phase === 'failed')
+      if (step.isStart && status === 'alive') this.log(`${name} joined the fleet after ${elapsedText(step)}.`)
+      else if (step.isStart && hasFailed) this.log(`${name} failed to start. The terminal of the fleet says why.`)
+      else if (!step.isStart && status === 'dead')
+        this.log(`The fleet detected that ${name} is down after ${elapsedText(step)}.`)
+      else if (step.isStart || status !== undefined || picture === undefined) continue
+      this.#awaited.delete(name)
+    }
+    const isStarting = [...this.#awaited.values()].some(({ isStart }) => isStart)
+    if (this.#live.loss?.areAllDown && !isStarting) this.#finish('All nodes are down.', 0)
+    else if (picture && this.#awaited.size === 0 && hasRecovered(picture))
+      void this.#countAfter(this.#uncounted, picture)
+  }
+
+  async #step(request: { action: string; node?: string; signal?: string }, failure: string): Promise<Change> {
+    if (this.#uncounted === undefined) this.#keys = this.#live.picture ? await this.#count() : undefined
+    const since = performance.now()
+    const change = await this.#live.ask<Change>('POST', '/supervisor', request).catch(failWith(failure))
+    if (!change.changed) return change
+    this.#uncounted = { since }
+    this.#awaited.set(change.node.name, { since, isStart: request.action !== 'kill' })
+    return change
+  }
+
+  async #countAfter(step: Step, picture: FleetSnapshot): Promise<void> {
+    if (this.#isCounting) return
+    const recovery = `The fleet settled after ${elapsedText(step)}, ${copiesText(picture)}.`
+    this.#isCounting = true
+    const keys = await this.#count()
+    this.#isCounting = false
+    if (keys !== undefined && step === this.#uncounted) this.#finish(recovery, keys)
+  }
+
+  #finish(state: string, keys: number): void {
+    this.log(`${state} ${lossText(this.#keys, keys)}`)
+    this.#keys = keys
+    this.#uncounted = undefined
+    this.#awaited.clear()
+  }
+
+  #count(): Promise<number | undefined> {
+    return this.#live
+      .ask<{ count: number }>('GET', cachePath(experimentCache, 'count'), undefined, AbortSignal.timeout(countMsMax))
+      .then(
+        ({ count }) => count,
+        () => undefined,
+      )
   }
 }
 
-function isFullyReplicated({ nodes, ring }: FleetSnapshot): boolean {
-  return (
-    ring !== undefined &&
-    metricSumOf(
-      nodes,
-      ({ missing, moving, underReplicatedEntries = 0 }) => missing + moving + underReplicatedEntries,
-    ) === 0
+function hasRecovered({ nodes, ring }: FleetSnapshot): boolean {
+  const isSettled = nodes.every(({ status, figures }) =>
+    status === 'alive' ? figures : ['dead', 'left'].includes(status),
   )
+  return isSettled && ring !== undefined && metricSumOf(nodes, ({ missing, moving }) => missing + moving) === 0
+}
+
+function copiesText({ nodes, copies }: FleetSnapshot): string {
+  const places = Math.min(copies, nodes.filter(({ status }) => status === 'alive').length)
+  if (places < 2) return 'but no key has a replica'
+  const lacksCopies = metricSumOf(nodes, ({ underReplicatedEntries = 0 }) => underReplicatedEntries) > 0
+  return lacksCopies ? 'but some keys lack a copy' : `with ${places} copies of every key`
+}
+
+function lossText(before: number | undefined, after: number): string {
+  if (!before || after > before) return `The experiment has ${after === 0 ? 'no keys' : plural(after, 'key')}.`
+  const lost = before - after
+  const all = `of the experiment's ${plural(before, 'key')}`
+  if (lost === 0) return `None ${all} was lost.`
+  return `${after === 0 ? 'All' : countText(lost)} ${all} ${lost === 1 ? 'was' : 'were'} lost.`
+}
+
+function elapsedText({ since }: Step): string {
+  return secondsText(performance.now() - since)
 }

@@ -1,13 +1,17 @@
 /** Shows the names of caches and keys, and links them to the Keys view. */
+import type { KeyQuery } from '../key-search.ts'
 import { el } from './elements.ts'
 import type { Wanted } from './live.ts'
 
-/** Escapes control and bidirectional characters in a user's text, which would be invisible or reorder the text. */
+/**
+ * Escapes the characters of a user's text that would be invisible or reorder the text. The nodes store a byte of a binary
+ * key as the private-use character U+F700 + byte, which is shown as that byte.
+ */
 export function visibleText(text: string): string {
-  return text.replace(
-    /[\p{Cc}\p{Bidi_Control}]/gu,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  )
+  return text.replace(/[\p{Cc}\p{Bidi_Control}\uf700\uf780-\uf7ff]/gu, (character) => {
+    const hex = character.charCodeAt(0).toString(16).padStart(4, '0')
+    return character > '\uf700' ? `\\x${hex.slice(2)}` : `\\u${hex}`
+  })
 }
 
 export function keyButton(name: string, click: () => void): HTMLElement {
@@ -18,20 +22,23 @@ export function keyButton(name: string, click: () => void): HTMLElement {
 /** Creates a button that opens a cache or a key in the Keys view. */
 export function keysLink(wanted: Wanted): HTMLElement {
   return keyButton(wanted.key ?? wanted.cache, () => {
-    location.hash = keysFragmentOf(wanted)
+    location.hash = keysFragmentOf({ ...wanted, query: { by: 'prefix', text: wanted.key ?? '' } })
   })
 }
 
-/** Returns the URL fragment of a cache or a key, such as `#keys?cache=shop&key=cart`. */
-export function keysFragmentOf({ cache, key }: Wanted): string {
-  const query = String(
-    new URLSearchParams({ ...(cache !== 'default' && { cache }), ...(key !== undefined && { key }) }),
-  )
-  return query === '' ? '#keys' : `#keys?${query}`
+/** All that the address says about the Keys view: the cache, the search and the key in the editor. */
+type KeysAddress = Wanted & { readonly query: KeyQuery }
+
+/** Returns the URL fragment of the Keys view, such as `#keys?cache=shop&prefix=cart&key=cart:1`. */
+export function keysFragmentOf({ cache, query: { by, text }, key }: KeysAddress): string {
+  const search = (text !== '' || by === 'pattern') && { [by]: text }
+  return `#keys?${new URLSearchParams({ cache, ...search, ...(key !== undefined && { key }) })}`
 }
 
 /** Reverses `keysFragmentOf`. */
-export function wantedIn(fragment: string): Wanted {
-  const query = new URLSearchParams(fragment.slice('#keys'.length))
-  return { cache: query.get('cache') || 'default', key: query.get('key') || undefined }
+export function wantedIn(fragment: string): KeysAddress {
+  const fields = new URLSearchParams(fragment.slice('#keys'.length))
+  const by = fields.has('pattern') ? 'pattern' : 'prefix'
+  const query: KeyQuery = { by, text: fields.get(by) ?? '' }
+  return { cache: fields.get('cache') || 'default', query, key: fields.get('key') || undefined }
 }

@@ -1,111 +1,187 @@
-/** The Keys view: search a cache by prefix or glob pattern, and view, edit or delete its entries. */
-import { Ring } from '@ringhold/sdk/ring'
-import { bytesText, plural } from '../../output/format.ts'
-import type { ListedEntry, ShownEntry } from '../entries.ts'
-import type { FleetSnapshot } from '../fleet-snapshot.ts'
-import { type KeyPage, KeySearch, searchTextOf } from '../key-search.ts'
-import { type Component, el, field } from './elements.ts'
-import { EntryForm, timeText } from './entry-form.ts'
+/**
+ * The Keys view: search a cache by prefix or glob pattern, and view, edit or delete its entries. The list, the editor and
+ * every action belong to the cache that the form shows.
+ */
+import { plural } from '../../output/format.ts'
+import type { ListedEntry } from '../entries.ts'
+import type { KeyQuery, KeySearch } from '../key-search.ts'
+import { actionButton, failWith, guarded } from './actions.ts'
+import { el, field, KeyedList, type ViewPart } from './elements.ts'
+import { EntryForm } from './entry-form.ts'
 import { keyButton, keysFragmentOf, visibleText, wantedIn } from './key-links.ts'
-import { cachePath, type Live } from './live.ts'
-import { nodeName } from './node-name.ts'
+import { type KeyRow, keyTable } from './key-table.ts'
+import type { Live } from './live.ts'
+import { type Location, SelectedKeys } from './selected-keys.ts'
 import { StatusLine } from './status-line.ts'
-import { ringInputOf } from './sums.ts'
-import { numberColumn, Table, textColumn } from './table.ts'
 
 const keysPerPage = 50
-const keysPerDelete = 500
+const placeholders = { prefix: 'user:', pattern: 'user:*:cart' }
 
-interface Row extends Partial<ShownEntry> {
-  readonly cache: string
-  readonly key: string
-  readonly type?: string
-  readonly problem?: string
-  readonly owners: readonly string[]
-}
-
-/** A search with its results so far. It is independent of the form, which the user may have edited since. */
-interface Listing {
-  readonly cache: string
-  readonly search: KeySearch
-  readonly rows: Map<string, Row>
-}
-
-export function keys(live: Live): Component<FleetSnapshot> {
+export function keys(live: Live): ViewPart {
   const plain = { autocomplete: 'off', spellcheck: 'false' }
-  const cache = el('input', { id: 'cache', value: 'default', required: '', list: 'caches', ...plain })
+  const cache = el('input', { id: 'cache', list: 'caches', ...plain, input: () => leaveCache(), change: () => find() })
   const caches = el('datalist', { id: 'caches' })
-  const pattern = el('input', { id: 'prefix', placeholder: 'user: or user:*:cart', ...plain })
-  const tag = el('input', { id: 'tag', placeholder: 'product:1', required: '', ...plain })
-  const status = new StatusLine()
-  const changeStatus = new StatusLine()
-  const form = new EntryForm(
-    live,
-    () => find(),
-    () => showAddress(),
+  const cacheNames = new KeyedList<string>(caches, String, (value) => ({
+    element: el('option', { value }),
+    update: () => undefined,
+  }))
+  const by = el(
+    'select',
+    { id: 'search-by', change: () => find() },
+    el('option', { value: 'prefix' }, 'Prefix'),
+    el('option', { value: 'pattern' }, 'Pattern'),
   )
-  const table = entryTable(live, form)
+  const text = el('input', { id: 'prefix', ...plain })
+  const tag = guarded(live, el('input', { id: 'tag', placeholder: 'product:1', required: '', ...plain }))
+  const [status, deleteStatus, tagStatus] = [new StatusLine(), new StatusLine(), new StatusLine()]
+  const groupNote = el('p', { class: 'note', hidden: '' })
+  const form = new EntryForm(live, {
+    onChange: (message) => {
+      if (!isDeleting) deleteStatus.show(message)
+      refresh()
+    },
+    onToggle: () => showAddress(),
+    onLeave: (key) => (buttonOf(key) ?? text).focus(),
+  })
+  const open = (key: string | undefined) => void form.open(selection.cache, key)
+  const table = keyTable(live, open)
   const more = el('button', { type: 'button', class: 'more', hidden: '', click: () => listMore() }, 'Show more')
-  let fleet: FleetSnapshot | undefined
-  let listing: Listing
-  /** The URL fragment that the view shows. The address differs from it after the user has navigated. */
-  let fragment: string | undefined
 
+  let selection = new SelectedKeys(live, 'default', { by: 'prefix', text: '' })
+  /** The search that has found `rows`, from which Show more goes on. */
+  let search: KeySearch | undefined
+  let rows = new Map<string, KeyRow>()
+  /** The URL fragment that the view shows. Undefined while the view is hidden. */
+  let fragment: string | undefined
+  let drawnRing: unknown
+  let isDeleting = false
+  let isPaused = false
+
+  const buttonOf = (key: string | undefined) =>
+    [...table.element.querySelectorAll('button')].find(({ title }) => key !== undefined && title === visibleText(key))
+  const showRows = () => {
+    const ring = live.picture && live.ringOf(live.picture)
+    drawnRing = ring
+    const ownersOf = (key: string) => (ring?.members.length ? ring.owners(ring.token(key)) : [])
+    table.update([...rows.values()].map((row) => ({ ...row, owners: ownersOf(row.key) })))
+  }
   const showAddress = () => {
     if (location.hash !== fragment) return
-    history.replaceState(undefined, '', keysFragmentOf(form.opened ?? listing))
+    history.replaceState(undefined, '', keysFragmentOf({ ...selection, key: form.key }))
     fragment = location.hash
   }
-  const listMore = () =>
+  const showGroups = ({ groups, group }: Location) => {
+    groupNote.hidden = !groups
+    groupNote.replaceChildren(
+      'In this cache, Redis keys with a hash tag are stored in groups. A search or a delete does not look inside them, so use SCAN and DEL on the Redis port.',
+      ...(group === undefined ? [] : [' The group of this hash tag is ', keyButton(group, () => open(group)), '.']),
+    )
+  }
+
+  /** Lists keys until there are `wanted` rows. A new search replaces the rows on screen only when it has its own. */
+  const list = (wanted: number) =>
     status.run('Loading keys …', async (signal) => {
-      const { cache, search, rows } = listing
-      const ring = new Ring(ringInputOf(fleet as FleetSnapshot))
-      const wanted = rows.size + keysPerPage
-      while (rows.size < wanted && !search.isDone) {
-        await search.step(wanted - rows.size, pageReader(live, cache, signal), async (keys) => {
-          for (const entry of await live.ask<ListedEntry[]>('POST', '/entries/list', { cache, keys }, signal))
-            rows.set(entry.key, { ...entry, cache, owners: ring.owners(ring.token(entry.key)) })
-          table.update([...rows.values()])
-        })
-        status.show(`Loading keys … Searched ${plural(search.scanned, 'key')}.`, 'loading')
+      const started = search ? undefined : await selection.search(signal)
+      if (started) showGroups(started.location)
+      const [current, found] = started ? [started.search, new Map<string, KeyRow>()] : [search as KeySearch, rows]
+      const show = () => {
+        search = current
+        rows = found
+        showRows()
       }
-      more.hidden = search.isDone
-      return summaryOf(listing)
+      while (found.size < wanted && !current.isDone) {
+        await current.step(Math.min(wanted - found.size, keysPerPage), selection.pageReader(signal), async (keys) => {
+          const body = { cache: selection.cache, keys }
+          for (const entry of await live.ask<ListedEntry[]>('POST', '/entries/list', body, signal))
+            found.set(entry.key, entry)
+        })
+        if (found.size >= rows.size) show()
+        status.show(`Loading keys … Searched ${plural(current.scanned, 'key')}.`, 'loading')
+      }
+      show()
+      more.hidden = current.isDone
+      return summaryOf(selection, current, found.size)
     })
-  const find = () => {
-    listing = { cache: cache.value, search: new KeySearch(pattern.value), rows: new Map() }
-    table.update([])
-    more.hidden = true
+  const listMore = () => list(rows.size + keysPerPage)
+  const refresh = () => {
+    search = undefined
+    void list(Math.ceil(Math.max(1, rows.size) / keysPerPage) * keysPerPage)
+  }
+
+  const clearList = () => {
+    search = undefined
+    rows = new Map()
+    showRows()
+    more.hidden = groupNote.hidden = true
+    if (!isDeleting) deleteStatus.show('')
+  }
+  /** Takes a cache's keys off the screen as soon as the user changes its name, unless that would drop unsaved edits. */
+  const leaveCache = () => {
+    if (!form.close()) {
+      cache.value = selection.cache
+      return
+    }
+    clearList()
+    status.abort()
+    status.show('Select Find to list the keys of this cache.')
+  }
+
+  /** Shows a search. It stays with the current one, and returns false, if that keeps the user's unsaved edits. */
+  const select = (name: string, query: KeyQuery): boolean => {
+    const isSameCache = name === selection.cache
+    const isAllowed = isSameCache || form.close()
+    if (isAllowed) selection = new SelectedKeys(live, name, query)
+    cache.value = selection.cache
+    by.value = selection.query.by
+    text.value = selection.query.text
+    text.placeholder = placeholders[selection.query.by]
+    if (!isAllowed) return false
+    if (!isSameCache) tagStatus.show('')
+    clearList()
     showAddress()
-    void listMore()
+    refresh()
+    return true
   }
-  const remove = (what: string, task: (cache: string) => Promise<unknown>) => {
-    const object = `${what} in cache “${cache.value}”`
-    if (!confirm(`Delete ${object}?`)) return
-    void changeStatus.run(`Deleting ${object} …`, async () => {
-      await task(cache.value).finally(find)
-      return `Deleted ${object}.`
+  const find = () => select(cache.value, { by: by.value as KeyQuery['by'], text: text.value })
+
+  const deleteMatches = async () => {
+    if (!find()) return
+    const target = selection
+    isDeleting = true
+    await deleteStatus.run('Counting the keys …', async () => {
+      const { text, deleted } = await target.delete((text) => deleteStatus.show(text, 'loading')).finally(refresh)
+      if (deleted) form.closeIf(target.cache, ({ key }) => deleted.matches(key))
+      return text
     })
+    isDeleting = false
   }
-  const clear = () => {
-    const search = new KeySearch(pattern.value)
-    const byPrefix = search.prefix === '' ? 'all keys' : `all keys that start with “${search.prefix}”`
-    remove(search.isPrefix ? byPrefix : `all keys that match “${pattern.value}”`, (name) =>
-      deleteMatches(live, name, search),
-    )
-  }
-  const invalidate = (event: Event) => {
-    event.preventDefault()
-    remove(`all keys tagged “${tag.value}”`, (name) =>
-      live.ask('POST', cachePath(name, `tags/${encodeURIComponent(tag.value)}/invalidate`)),
-    )
+  const invalidate = async () => {
+    const body = { cache: selection.cache, tag: tag.value }
+    const object = `the tag “${visibleText(body.tag)}” in cache “${body.cache}”`
+    if (!confirm(`Delete all keys with ${object}? They cannot be counted first.`)) return
+    await tagStatus.run(`Invalidating ${object} …`, async () => {
+      await live.ask('POST', '/entries/invalidate', body).catch(failWith('The invalidation failed.')).finally(refresh)
+      form.closeIf(body.cache, ({ tags }) => tags.includes(body.tag))
+      return `Invalidated ${object}. The nodes do not report how many keys had it, if any.`
+    })
   }
   const submit = (event: Event) => {
     event.preventDefault()
-    changeStatus.show('')
     find()
   }
-  const whereAllowed: Record<string, string> = live.canChange ? {} : { disabled: '' }
+  /** Shows what the address names. A bare `#keys` returns to the view as the user has left it. */
+  const navigate = () => {
+    const isReturn = location.hash === '#keys' && search !== undefined
+    fragment = location.hash
+    const { cache, query, key } = location.hash === '#keys' ? { ...selection, key: form.key } : wantedIn(fragment)
+    const isSameKey = cache === selection.cache && key === form.key
+    if (isReturn) refresh()
+    else if ((isSameKey || form.close()) && select(cache, query) && !isSameKey && key !== undefined) open(key)
+    showAddress()
+  }
+  addEventListener('beforeunload', (event) => {
+    if (isDeleting || form.isEdited) event.preventDefault()
+  })
 
   return {
     element: el(
@@ -114,33 +190,38 @@ export function keys(live: Live): Component<FleetSnapshot> {
       el('h2', { class: 'unseen' }, 'Keys'),
       el(
         'form',
-        { class: 'row', submit },
+        { class: 'row search', submit },
         field('Cache', cache),
+        field('Search by', by),
+        field('Key prefix or pattern', text),
         caches,
-        field('Key prefix or pattern', pattern),
         el('button', { class: 'main' }, 'Find'),
-        el('button', { type: 'button', ...whereAllowed, click: () => form.open(cache.value, undefined) }, 'New key'),
-        el('button', { type: 'button', ...whereAllowed, click: clear }, 'Delete matching keys'),
+        actionButton(live, 'New key', () => open(undefined)),
+        actionButton(live, 'Delete matching keys', deleteMatches),
       ),
-      changeStatus.element,
+      deleteStatus.element,
       status.element,
+      groupNote,
       form.element,
       table.element,
       more,
-      el('form', { class: 'row', submit: invalidate }, field('Tag', tag), el('button', whereAllowed, 'Invalidate')),
+      el('form', { class: 'row' }, field('Tag', tag), actionButton(live, 'Invalidate', invalidate, { type: 'submit' })),
+      tagStatus.element,
     ),
     update: (picture) => {
-      if (fleet === undefined)
-        for (const { name } of picture.contents?.caches ?? []) caches.append(el('option', { value: name }))
-      fleet = picture
-      if (location.hash === fragment) return
-      fragment = location.hash
-      const wanted = wantedIn(fragment)
-      cache.value = wanted.cache
-      pattern.value = searchTextOf(wanted.key ?? '')
-      find()
-      if (wanted.key === undefined) form.close()
-      else void form.open(wanted.cache, wanted.key)
+      cacheNames.update(picture.contents?.caches.map(({ name }) => name) ?? [])
+      if (location.hash !== fragment) navigate()
+      else if (isPaused) {
+        refresh()
+        if (form.key !== undefined && !form.isEdited) open(form.key)
+      }
+      isPaused = false
+      if (drawnRing !== live.ringOf(picture)) showRows()
+    },
+    // The keys may be gone when the fleet returns, so `update` then reads them again. Only unsaved edits stay on screen.
+    pause: () => {
+      if (!isPaused) form.element.classList.toggle('lasting', form.isEdited)
+      isPaused = true
     },
     close: () => {
       fragment = undefined
@@ -149,67 +230,11 @@ export function keys(live: Live): Component<FleetSnapshot> {
   }
 }
 
-function entryTable(live: Live, form: EntryForm): Table<Row> {
-  return new Table<Row>({
-    label: 'Keys',
-    class: 'entries',
-    isPaged: true,
-    keyOf: ({ key }) => key,
-    columns: [
-      {
-        title: 'Key',
-        value: ({ key }) => key,
-        create: ({ cache, key }) => keyButton(key, () => form.open(cache, key)),
-      },
-      textColumn('Type', ({ type = '' }) => type, 'slimmest optional'),
-      textColumn('Value', valueText, 'value'),
-      numberColumn('Size', ({ bytes }) => bytes, bytesText, 'slim'),
-      numberColumn(
-        'TTL',
-        ({ ttlMs = Number.POSITIVE_INFINITY, problem }) => (problem === undefined ? ttlMs : undefined),
-        timeText,
-        'slim optional',
-      ),
-      {
-        title: 'Tags',
-        class: 'tags optional',
-        value: ({ tags = [] }) => tags.join(', '),
-        create: ({ tags = [] }) => {
-          const text = visibleText(tags.join(', '))
-          return el('span', { title: text }, text)
-        },
-      },
-      {
-        title: 'Owners',
-        class: 'owners',
-        value: ({ owners }) => owners.join(),
-        create: ({ owners }) => el('span', {}, ...owners.map((name) => nodeName(live, name))),
-      },
-    ],
-  })
-}
-
-/** Labels a stale entry here too, because a narrow window hides the Type column. */
-function valueText({ value = '', problem, state }: Row): string {
-  if (state === undefined) return problem ?? value
-  return state === 'stale' ? `(stale) ${value}` : '(cached miss)'
-}
-
-function pageReader(live: Live, cache: string, signal?: AbortSignal): (query: URLSearchParams) => Promise<KeyPage> {
-  return (query) => live.ask('GET', cachePath(cache, `keys?${query}`), undefined, signal)
-}
-
-/** Deletes the keys of a search. The nodes can clear a prefix, but the matches of a pattern are deleted by name. */
-async function deleteMatches(live: Live, cache: string, search: KeySearch): Promise<void> {
-  const { prefix, isPrefix } = search
-  if (isPrefix) return live.ask('DELETE', cachePath(cache, prefix ? `keys?${new URLSearchParams({ prefix })}` : 'keys'))
-  while (!search.isDone)
-    await search.step(keysPerDelete, pageReader(live, cache), (keys) => live.deleteKeys(cache, keys))
-}
-
-function summaryOf({ search, rows }: Listing): string {
-  if (!search.isDone) return `Showing the first ${plural(rows.size, 'key')}. Sorting applies only to these.`
-  if (rows.size > 0) return `Showing ${plural(rows.size, 'key')}.`
-  if (!search.isPrefix) return 'No keys match this pattern. A pattern must match the whole key.'
-  return search.prefix === '' ? 'This cache is empty.' : 'No keys match this prefix.'
+function summaryOf({ cache, query }: SelectedKeys, search: KeySearch, count: number): string {
+  if (!search.isDone) return `Showing the first ${plural(count, 'key')}. Sorting applies only to these.`
+  if (count > 0) return `Showing ${plural(count, 'key')}.`
+  if (query.text === '') return `The cache “${cache}” is empty, or has never been used.`
+  if (query.by === 'pattern')
+    return 'No keys match this pattern. It must match the whole key, and a backslash makes the next character literal.'
+  return `No keys start with this prefix.${query.text.includes('*') ? ' To use * as a wildcard, search by pattern.' : ''}`
 }

@@ -1,17 +1,29 @@
 /**
- * The page's connection to the console server: it holds the latest fleet state from the server's event stream, and
- * sends API requests.
+ * The page's connection to the console server, and the one owner of all that the page knows about the fleet and its own
+ * access. It polls, because a browser has only six connections to the console for all its tabs.
  */
-import type { FeedEvent, Sample } from '../fleet-feed.ts'
+import { Ring } from '@ringhold/sdk/ring'
+import type { Feed } from '../console-server.ts'
+import type { Sample } from '../fleet-feed.ts'
+import type { LocalNode, Loss } from '../fleet-loss.ts'
 import type { FleetSnapshot } from '../fleet-snapshot.ts'
 import { Colours } from './colours.ts'
+import { ringInputOf } from './sums.ts'
 
 /** Number of chart samples to keep. Like the console server, the page keeps 15 minutes. */
 export const samplesMax = 180
 
 const keyName = 'ringhold-console-key'
+const pollMs = 400
+/** How long a poll may take before the figures count as outdated. The page still waits for its reply. */
+const silentMs = 5_000
+const pollMsMax = 60_000
 
-type DataOf<Type extends FeedEvent['type']> = Extract<FeedEvent, { type: Type }>['data']
+const consoleLoss: Loss = {
+  text: 'The console does not respond.',
+  advice:
+    'If it has stopped, start it again, and open the new address that it prints. This page keeps trying to reconnect.',
+}
 
 /** A cache to open in the Keys view, optionally with a key. */
 export interface Wanted {
@@ -20,88 +32,94 @@ export interface Wanted {
 }
 
 export class Live {
+  /** The fleet's current state. Undefined until the first reply, and while there is a `loss`. */
   picture: FleetSnapshot | undefined
+  loss: Loss | undefined
   samples: readonly Sample[] = []
+  processes: readonly LocalNode[] = []
   /** Whether the fleet was started by `ringhold up`, which lets the console kill and start its nodes. */
   isLocal = false
-  /** The message to show while the page receives no fleet data. Undefined while it is connected. */
-  silence: string | undefined
-  /** Whether the nodes reject the console's requests because it lacks a valid access token. */
-  wantsToken = false
+  /** The state of the console key, a secret in the URL that the console prints. Undefined until the first reply. */
+  key: 'valid' | 'missing' | 'outdated' | undefined
   readonly colours = new Colours()
+  #ring: { readonly input: string; readonly ring: Ring } | undefined
 
-  constructor(onChange: () => void) {
-    const feed = openStream('/feed')
-    const on = <Type extends FeedEvent['type']>(type: Type, take: (data: DataOf<Type>) => void) => {
-      feed.addEventListener(type, ({ data }) => {
-        take(JSON.parse(data) as DataOf<Type>)
-        onChange()
-      })
-    }
-    feed.addEventListener('console', ({ data }) => {
-      this.isLocal = (JSON.parse(data) as { isLocal: boolean }).isLocal
-    })
-    on('history', (samples) => {
-      this.samples = samples
-    })
-    on('sample', (sample) => {
-      this.samples = [...this.samples, sample].slice(-samplesMax)
-    })
-    on('picture', (picture) => {
-      this.picture = picture
-      this.silence = undefined
-      this.wantsToken = false
-      for (const { name } of picture.nodes) this.colours.place(name)
-    })
-    on('lost', ({ reason, wantsToken }) => {
-      this.silence = wantsToken ? 'Authentication required: enter an access token for this fleet.' : reason
-      this.wantsToken = wantsToken
-    })
-    feed.addEventListener('error', () => {
-      this.silence = 'Lost the connection to the console. Reconnecting …'
-      onChange()
-    })
-  }
-
-  /**
-   * Whether the page may make changes. Changes require the console key, a secret in the URL that the console prints at
-   * startup.
-   */
   get canChange(): boolean {
-    return sessionStorage.getItem(keyName) !== null
+    return this.key === 'valid'
   }
 
-  /**
-   * Sends an API request through the console server and returns the parsed response. Rejects with the server's error
-   * message.
-   */
+  /** Returns the ring of a snapshot, as every node and client computes it. It is the same object until it changes. */
+  ringOf(picture: FleetSnapshot): Ring {
+    const input = JSON.stringify(ringInputOf(picture))
+    if (this.#ring?.input !== input) this.#ring = { input, ring: new Ring(ringInputOf(picture)) }
+    return this.#ring.ring
+  }
+
+  /** Polls the console for as long as the page is open. */
+  async follow(onChange: () => void): Promise<never> {
+    const take = (feed: Feed | undefined) => {
+      this.#take(feed)
+      onChange()
+    }
+    for (;;) {
+      const late = setTimeout(take, silentMs)
+      const path = `/feed?after=${this.samples.at(-1)?.at ?? 0}`
+      const feed = await this.ask<Feed>('GET', path, undefined, AbortSignal.timeout(pollMsMax)).catch(() => undefined)
+      clearTimeout(late)
+      take(feed)
+      await new Promise((resolve) => setTimeout(resolve, pollMs))
+    }
+  }
+
+  #take(feed: Feed | undefined): void {
+    this.picture = feed?.picture
+    this.loss = feed ? feed.loss : consoleLoss
+    this.processes = feed?.processes ?? []
+    this.isLocal ||= this.processes.length > 0
+    if (feed === undefined) return
+    const key = feed.hasKey ? 'valid' : sessionStorage.getItem(keyName) === null ? 'missing' : 'outdated'
+    if (feed.samples.length > 0) this.samples = [...this.samples, ...feed.samples].slice(-samplesMax)
+    // A restarted console may show another fleet, so the next poll fetches its own samples.
+    if (key === 'outdated' && this.key === 'valid') this.samples = []
+    this.key = key
+    for (const { name } of feed.picture?.nodes ?? []) this.colours.place(name)
+  }
+
+  /** Sends an API request through the console server and returns the parsed response. Rejects with a sentence. */
   async ask<T>(method: string, path: string, body?: unknown, signal?: AbortSignal): Promise<T> {
-    const response = await fetch(path, {
-      method,
-      signal: signal ?? null,
-      headers: { [keyName]: sessionStorage.getItem(keyName) ?? '' },
-      ...(body !== undefined && { body: JSON.stringify(body) }),
-    })
-    const text = await response.text()
+    const read = async () => {
+      const response = await fetch(path, {
+        method,
+        signal: signal ?? null,
+        headers: { [keyName]: sessionStorage.getItem(keyName) ?? '' },
+        ...(body !== undefined && { body: JSON.stringify(body) }),
+      })
+      return { response, text: await response.text() }
+    }
+    const reply = await read().catch(() => undefined)
     signal?.throwIfAborted()
-    const answer = text === '' ? undefined : JSON.parse(text)
-    if (response.ok) return answer as T
-    const { title, detail = response.statusText } = (answer ?? {}) as { title?: string; detail?: string }
-    throw new Error(title === undefined || title === detail ? detail : `${title}: ${detail}`)
+    if (reply === undefined) throw new Error(`${consoleLoss.text} Check that it is running, and try again.`)
+    const answer = reply.text === '' ? undefined : JSON.parse(reply.text)
+    if (reply.response.ok) return answer as T
+    throw new Error(sentenceOf(answer ?? { detail: reply.response.statusText }))
   }
+}
 
-  /** Deletes keys in one batch. Rejects with the first failure. */
-  async deleteKeys(cache: string, keys: readonly string[]): Promise<void> {
-    const commands = keys.map((key) => ({ type: 'delete', key }))
-    const { outcomes } = await this.ask<{ outcomes: { status: number; detail?: string }[] }>(
-      'POST',
-      cachePath(cache, 'batch'),
-      { commands },
-    )
-    // A key that has expired or been deleted meanwhile is not a failure.
-    const failure = outcomes.find(({ status }) => status >= 400 && status !== 404)
-    if (failure) throw new Error(failure.detail)
-  }
+interface Problem {
+  readonly code?: string
+  readonly title?: string
+  readonly detail: string
+  readonly advice?: string
+}
+
+/** Words an error of the console or a node. Most titles add to the detail, and most advice is meant for programs. */
+function sentenceOf({ code, title, detail, advice }: Problem): string {
+  const sentence = detail.replace(/\.?$/, '.')
+  const capitalized = sentence.charAt(0).toUpperCase() + sentence.slice(1)
+  if (code === 'RINGHOLD_BAD_CACHE') return `${capitalized} ${advice}`
+  return code === 'RINGHOLD_BAD_REQUEST' || title === undefined || title === detail
+    ? capitalized
+    : `${title}: ${sentence}`
 }
 
 /** Returns the path of one of a cache's routes. */
@@ -115,14 +133,10 @@ export function openStream(path: string): EventSource {
   return new EventSource(key === null ? path : `${path}?key=${key}`)
 }
 
-/**
- * Moves the console key from the URL fragment into session storage, so that it disappears from the address bar. Returns
- * whether the URL had a key.
- */
-export function takeKey(): boolean {
+/** Moves the console key from the URL fragment into session storage, and puts `fragment` into the address bar. */
+export function takeKey(fragment: string): void {
   const key = /^#key=([\w-]+)$/.exec(location.hash)?.[1]
-  if (key === undefined) return false
+  if (key === undefined) return
   sessionStorage.setItem(keyName, key)
-  history.replaceState(undefined, '', '#overview')
-  return true
+  history.replaceState(undefined, '', fragment || '#overview')
 }

@@ -2,33 +2,34 @@
  * Entry point of the console's page. It shows the view named in the URL fragment, and redraws it whenever new data
  * arrives.
  */
-import type { FleetSnapshot } from '../fleet-snapshot.ts'
+import { updateGuarded } from './actions.ts'
 import { caches } from './caches.ts'
 import { clients } from './clients.ts'
-import { type Component, el } from './elements.ts'
+import { el, type ViewPart } from './elements.ts'
 import { events } from './events.ts'
-import { experiment } from './experiment.ts'
-import { showHeadline } from './headline.ts'
+import { Experiment } from './experiment.ts'
+import { experimentView } from './experiment-view.ts'
+import { showAccess, showHeadline } from './headline.ts'
 import { keys } from './keys.ts'
 import { Live, takeKey } from './live.ts'
 import { memory } from './memory.ts'
 import { misses } from './misses.ts'
 import { nodes } from './nodes.ts'
+import { outage } from './outage.ts'
 import { overview } from './overview.ts'
 import { ringView } from './ring-view.ts'
 import { settings } from './settings.ts'
 import { slowLog } from './slow-log.ts'
-import { tokenForm } from './token-form.ts'
 
 interface View {
   readonly title: string
-  readonly make: (live: Live) => Component<FleetSnapshot>
+  readonly make: (live: Live, experiment: Experiment) => ViewPart
   readonly isLocal?: boolean
   /** Whether the view is listed under Diagnose instead of in the header. */
   readonly isQuestion?: boolean
   /** Whether the view also works on a page that may not see the names of caches and keys. */
   readonly isPublic?: boolean
-  /** Whether the view keeps its contents while another one is shown, because they are expensive to request. */
+  /** Whether the view keeps its contents while another one is shown, because they are edited or expensive to request. */
   readonly isKept?: boolean
 }
 
@@ -37,14 +38,14 @@ const views: Readonly<Record<string, View>> = {
   ring: { title: 'Ring', make: ringView, isPublic: true },
   nodes: { title: 'Nodes', make: nodes, isPublic: true },
   caches: { title: 'Caches', make: caches },
-  keys: { title: 'Keys', make: keys },
+  keys: { title: 'Keys', make: keys, isKept: true },
   misses: { title: 'Why is my hit ratio low?', make: misses, isQuestion: true },
   memory: { title: 'What fills the memory?', make: memory, isQuestion: true, isKept: true },
   slowlog: { title: 'What was slow?', make: slowLog, isQuestion: true },
   clients: { title: 'Who is connected?', make: clients, isQuestion: true },
   settings: { title: 'How do I change a setting?', make: settings, isQuestion: true },
   events: { title: 'Events', make: events },
-  experiment: { title: 'Experiment', make: experiment, isPublic: true, isLocal: true },
+  experiment: { title: 'Experiment', make: experimentView, isPublic: true, isLocal: true, isKept: true },
 }
 
 const main = document.querySelector('main') as HTMLElement
@@ -62,26 +63,28 @@ const links = Object.entries(views).map(([name, { title, isLocal = false, isQues
 const lockedView: View = {
   title: 'Console key required',
   make: () => ({
-    element: el(
-      'p',
-      { class: 'note' },
-      'To see this view, open the full URL that was printed when the console started.',
-    ),
+    element: el('section', {}, el('p', {}, 'This view shows cache contents, which require the console key.')),
     update: () => undefined,
   }),
 }
 
-const kept = new Map<View, Component<FleetSnapshot>>()
-let shown: { readonly view: View; readonly part: Component<FleetSnapshot> } | undefined
+const kept = new Map<View, ViewPart>()
+let shown: { readonly view: View; readonly part: ViewPart } | undefined
 let isPlanned = false
-let isTokenAsked = false
 
-takeKey()
-const live = new Live(scheduleDraw)
-addEventListener('hashchange', () => {
-  // Reload the page if the URL now contains the console key (the secret that allows changes), because the event stream
-  // was opened without that key.
-  if (takeKey()) location.reload()
+takeKey('')
+const live = new Live()
+const experiment = new Experiment(live)
+const outagePart = outage(live, experiment)
+const content = el('div')
+main.append(outagePart.element, content)
+void live.follow(() => {
+  experiment.update()
+  scheduleDraw()
+})
+addEventListener('hashchange', ({ oldURL }) => {
+  // The key of a restarted console leads back to the same view, which may have unsaved edits.
+  takeKey(new URL(oldURL).hash)
   scheduleDraw()
   // The focus stays among the questions, so that the Tab key leads on to the next one.
   if (!questions.contains(document.activeElement)) main.focus({ preventScroll: true })
@@ -99,11 +102,12 @@ function scheduleDraw(): void {
 }
 
 function draw(): void {
-  const { picture, silence, isLocal } = live
-  if (silence !== undefined) showHeadline({ level: 'bad', text: silence }, [])
-  else if (picture) showHeadline(picture.condition, picture.notices)
+  const { picture, loss, isLocal } = live
+  showHeadline(live)
+  showAccess(live)
+  outagePart.update(loss)
   const [asked = ''] = location.hash.slice(1).split('?')
-  const name = Object.hasOwn(views, asked) ? asked : 'overview'
+  const name = Object.hasOwn(views, asked) && (isLocal || !views[asked]?.isLocal) ? asked : 'overview'
   const wanted = views[name] as View
   questions.hidden = !wanted.isQuestion
   diagnose.ariaCurrent = wanted.isQuestion ? 'true' : null
@@ -112,21 +116,17 @@ function draw(): void {
     if (each.name === name) each.link.setAttribute('aria-current', 'page')
     else each.link.removeAttribute('aria-current')
   }
-  if (live.wantsToken !== isTokenAsked) {
-    isTokenAsked = live.wantsToken
-    shown?.part.close?.()
-    shown = undefined
-    kept.clear()
-    main.replaceChildren(...(isTokenAsked ? [tokenForm(live)] : []))
-  }
-  if (!picture || isTokenAsked) return
-  const view = wanted.isPublic || picture.contents ? wanted : lockedView
+  const view = wanted.isPublic || !picture || picture.contents ? wanted : lockedView
   if (shown?.view !== view) {
     shown?.part.close?.()
-    shown = { view, part: kept.get(view) ?? view.make(live) }
-    if (view.isKept) kept.set(view, shown.part)
-    main.replaceChildren(shown.part.element)
-    document.title = `${view.title} · ${picture.fleet} · Ringhold`
+    const part = kept.get(view) ?? (picture && view.make(live, experiment))
+    shown = part && { view, part }
+    if (part && view.isKept) kept.set(view, part)
+    content.replaceChildren(part?.element ?? '')
+    document.title = [view.title, picture?.fleet ?? [], 'Ringhold'].flat().join(' · ')
   }
-  shown.part.update(picture)
+  content.classList.toggle('outdated', picture === undefined)
+  if (picture) shown?.part.update(picture)
+  else shown?.part.pause?.()
+  updateGuarded(live)
 }

@@ -4,6 +4,11 @@ import { el } from './elements.ts'
 import type { Live } from './live.ts'
 import type { TableColumn } from './table.ts'
 
+/** A node's name and status. Only the supervisor of a local fleet knows a node that is `starting` or `stopped`. */
+export interface NodeState extends Pick<NodeSnapshot, 'name' | 'silence'> {
+  readonly status: NodeSnapshot['status'] | 'starting' | 'stopped'
+}
+
 /** Creates an element with a node's colour dot and name. */
 export function nodeName(live: Live, name: string): HTMLElement {
   const dot = el('i', { class: 'dot', 'aria-hidden': 'true' })
@@ -19,13 +24,13 @@ export function chip(live: Live, name: string): HTMLElement {
 }
 
 /** Shows a node's status in a table cell, with the reason for a failed request as its tooltip. */
-export function showStatus(cell: HTMLElement, { status, silence }: NodeSnapshot): void {
+export function showStatus(cell: HTMLElement, { status, silence }: NodeState): void {
   if (cell.textContent !== status) cell.replaceChildren(el('span', { class: 'status', 'data-status': status }, status))
   cell.title = silence ?? ''
 }
 
 /** Returns the first two columns of a table of nodes: the name and the status. */
-export function nodeColumns(live: Live): TableColumn<NodeSnapshot>[] {
+export function nodeColumns(live: Live): TableColumn<NodeState>[] {
   return [
     { title: 'Node', value: ({ name }) => name, create: ({ name }) => nodeName(live, name) },
     { title: 'Status', value: ({ status }) => status, update: showStatus },

@@ -1,12 +1,14 @@
 /** The Ring view: token ownership, the route of a given key, and the most recent ring change. */
-import { hash32, moves, Ring, tokenCount } from '@ringhold/sdk/ring'
+import { hash32, moves, type Ring, tokenCount } from '@ringhold/sdk/ring'
 import { countText, percentText, plural } from '../../output/format.ts'
 import type { FleetSnapshot } from '../fleet-snapshot.ts'
-import { type Component, el, setText } from './elements.ts'
+import { type Component, el, field, setText } from './elements.ts'
+import { visibleText } from './key-links.ts'
 import type { Live } from './live.ts'
 import { chip, nodeName } from './node-name.ts'
 import { RingCanvas } from './ring-canvas.ts'
-import { ringInputOf } from './sums.ts'
+import { type Location, locate } from './selected-keys.ts'
+import { StatusLine } from './status-line.ts'
 import { numberColumn, Table } from './table.ts'
 
 interface TokenShare {
@@ -21,18 +23,16 @@ const legendText =
 export function ringView(live: Live): Component<FleetSnapshot> {
   const picture = new RingCanvas(live.colours)
   const middle = el('p', { class: 'middle', 'aria-hidden': 'true' })
-  const input = el('input', {
-    id: 'ring-key',
-    autocomplete: 'off',
-    spellcheck: 'false',
-    placeholder: 'user:42',
-    input: () => show(),
-  })
+  const typed = { autocomplete: 'off', spellcheck: 'false', input: () => void find() }
+  const cache = el('input', { id: 'ring-cache', value: 'default', ...typed })
+  const input = el('input', { id: 'ring-key', placeholder: 'user:42', ...typed })
+  const status = new StatusLine()
   const way = el('ol', { class: 'way' })
   const lastChange = el('p', { class: 'quiet' })
   const legend = el('ul', { 'aria-label': 'Legend of the ring' })
   let ring: Ring | undefined
-  let members = ''
+  /** The stored key of the entry that holds the entered key, and the reason if the two differ. */
+  let entry: ReturnType<typeof entryOf> | undefined
   let focused: string | undefined
   let silent: ReadonlySet<string> = new Set()
 
@@ -54,9 +54,22 @@ export function ringView(live: Live): Component<FleetSnapshot> {
     ],
   })
 
+  const find = () =>
+    status.run('', async (signal) => {
+      const typedKey = input.value
+      try {
+        entry = entryOf(typedKey, await locate(live, cache.value, typedKey, signal))
+        return entry.reason
+      } catch (error) {
+        if (!signal.aborted) entry = undefined
+        throw error
+      } finally {
+        show()
+      }
+    })
   const show = () => {
     if (!ring) return
-    const key = input.value
+    const key = entry?.key ?? ''
     const token = key === '' || ring.members.length === 0 ? undefined : ring.token(key)
     picture.emphasise({ node: focused, token, silent })
     setText(middle, token === undefined ? `${countText(tokenCount)} ring tokens` : `ring token ${countText(token)}`)
@@ -77,8 +90,8 @@ export function ringView(live: Live): Component<FleetSnapshot> {
         'div',
         {},
         el('h2', {}, 'Locate a key'),
-        el('label', { for: 'ring-key' }, 'Key'),
-        input,
+        el('div', { class: 'row' }, field('Cache', cache), field('Key', input)),
+        status.element,
         way,
         el('h2', {}, 'Ring token ownership'),
         shares.element,
@@ -87,25 +100,39 @@ export function ringView(live: Live): Component<FleetSnapshot> {
     ),
     update: (fleet) => {
       silent = new Set(fleet.nodes.filter(({ status }) => status === 'unreachable').map(({ name }) => name))
-      const input = ringInputOf(fleet)
-      const described = JSON.stringify(input)
-      if (described !== members) {
-        members = described
-        const before = ring
-        ring = new Ring(input)
+      const before = ring
+      ring = live.ringOf(fleet)
+      if (ring !== before) {
         picture.show(ring)
-        legend.replaceChildren(...input.members.map(({ name }) => el('li', {}, nodeName(live, name))))
+        legend.replaceChildren(...ring.members.map(({ name }) => el('li', {}, nodeName(live, name))))
         const counts = ring.tokensOf()
-        shares.update(input.members.map(({ name }) => ({ name, tokens: counts.get(name) ?? 0 })))
+        shares.update(ring.members.map(({ name }) => ({ name, tokens: counts.get(name) ?? 0 })))
         picture.canvas.setAttribute(
           'aria-label',
-          `Ring diagram: ${countText(tokenCount)} ring tokens on ${plural(input.members.length, 'node')}. The table lists each node's share.`,
+          `Ring diagram: ${countText(tokenCount)} ring tokens on ${plural(ring.members.length, 'node')}. The table lists each node's share.`,
         )
         if (before) setText(lastChange, changeText(before, ring))
       }
       show()
     },
   }
+}
+
+/** Returns the stored key that decides where a key is held, and a sentence if that is not obvious. */
+function entryOf(typed: string, { key, group, groups }: Location): { key: string; reason: string } {
+  if (group !== undefined && groups) {
+    const reason = `Redis clients store this key in the group ${visibleText(group)}, which is shown here. The SDK and HTTP would store it outside the group.`
+    return { key: group, reason }
+  }
+  const reasons = [
+    key === typed
+      ? []
+      : `This key is too long, so it is stored as its start and a hash: …${visibleText(key.slice(-80))}.`,
+    group === undefined || groups === false
+      ? []
+      : `This page cannot see whether the cache groups by hash tag. If it does, enter ${visibleText(group)} instead.`,
+  ]
+  return { key, reason: reasons.flat().join(' ') }
 }
 
 /** Returns list items that explain, step by step, how a request for the key is routed. */

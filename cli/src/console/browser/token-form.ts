@@ -1,27 +1,23 @@
 /**
- * The form that asks for an access token. The console server keeps the access token in memory and sends it to the
- * nodes.
+ * The form that asks for an access token. The console server checks the access token, keeps it in memory and sends it to
+ * the nodes.
  */
-import { el } from './elements.ts'
+import { actionButton, failWith, guarded } from './actions.ts'
+import { el, field } from './elements.ts'
 import type { Live } from './live.ts'
+import { StatusLine } from './status-line.ts'
 
 export function tokenForm(live: Live): HTMLElement {
-  const token = el('input', { id: 'token', type: 'password', required: '', autocomplete: 'off' })
-  const note = el('p', { role: 'status', class: 'quiet' })
-  const use = el('button', { class: 'main' }, 'Connect')
-  const submit = async (event: Event) => {
-    event.preventDefault()
-    try {
-      await live.ask('POST', '/token', { token: token.value })
-      note.textContent = 'Connecting with this access token …'
-    } catch (error) {
-      note.textContent = (error as Error).message
-    }
-  }
-  return el(
-    'form',
-    { submit },
-    el('div', { class: 'row' }, el('div', {}, el('label', { for: 'token' }, 'Access token'), token), use),
-    note,
-  )
+  const token = guarded(live, el('input', { id: 'token', type: 'password', required: '', autocomplete: 'off' }))
+  const status = new StatusLine()
+  const connect = () =>
+    status.run('Connecting with this access token …', async () => {
+      await live
+        .ask('POST', '/token', { token: token.value.trim() })
+        .catch(failWith('This access token was not accepted.'))
+      token.value = ''
+      return ''
+    })
+  const button = actionButton(live, 'Connect', connect, { type: 'submit', class: 'main' })
+  return el('form', {}, el('div', { class: 'row' }, field('Access token', token), button), status.element)
 }

@@ -1,0 +1,45 @@
+/** Explains why the console has no snapshot of its fleet, and what the user can do about it. */
+import type { RingholdError } from '@ringhold/sdk/internal/protocol'
+import { errorCodeOf } from '../exit-code.ts'
+import { ownCommand } from '../fleet/own-command.ts'
+import type { NodeRecord } from '../local-fleet/state-folder.ts'
+import { messageOf } from '../output/advice.ts'
+
+/** A node of a local fleet, as its supervisor sees it. */
+export type LocalNode = Pick<NodeRecord, 'name' | 'phase'>
+
+export interface Loss {
+  /** One short sentence for the headline. */
+  readonly text: string
+  /** The next step. */
+  readonly advice: string
+  /** What the console has tried, for a failure that may have many causes. */
+  readonly detail?: string
+  /** Whether the nodes require a valid access token. */
+  readonly wantsToken?: boolean
+  /** Whether no node of a local fleet has a process, so that all entries are gone. */
+  readonly areAllDown?: boolean
+}
+
+/** Describes the error of a poll. `processes` is empty unless the fleet is local. */
+export function lossOf(error: Error, hasToken: boolean, processes: readonly LocalNode[]): Loss {
+  if (errorCodeOf(error) === 'RINGHOLD_UNAUTHORIZED') {
+    const text = hasToken ? 'The nodes refuse the access token.' : 'This fleet requires an access token.'
+    return { text, advice: "Enter an access token that is listed in the nodes' token file.", wantsToken: true }
+  }
+  const [first] = processes
+  if (first === undefined) {
+    const advice = 'Check that the nodes are running, and that the console can reach them. It keeps trying.'
+    return { text: 'No node responds.', advice, detail: messageOf(error) }
+  }
+  if (processes.every(({ phase }) => phase !== 'running' && phase !== 'frozen')) {
+    const advice = `The entries in their memory are gone. Start a node here, or run: ${ownCommand()} start ${first.name}`
+    return { text: 'All nodes are down.', advice, areAllDown: true }
+  }
+  return {
+    text: 'No node responds.',
+    advice: 'The nodes may be starting, frozen or short of CPU. The console keeps trying.',
+    // The error would advise starting a local fleet, but this one is running.
+    detail: ((error as RingholdError).facts?.detail ?? error.message).replace(/\. To start a local fleet.*/, ''),
+  }
+}
