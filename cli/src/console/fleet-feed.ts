@@ -86,7 +86,7 @@ export interface FleetState {
 interface Measurement {
   readonly stats: NodeStats
   readonly metrics: NodeMetrics
-  /** The latency of recent commands. Undefined for a node's first reading, and for nodes that do not report it. */
+  /** The latency of recent commands. Undefined for a node's first reading. */
   readonly recent: LatencyHistograms | undefined
 }
 
@@ -244,11 +244,10 @@ export class FleetFeed {
       const before = lately[0] ?? known.at(-1)
       readings.set(name, stats ? [...lately, last] : known)
       const rates = before && before !== last ? ratesOf(before.stats, last.stats, last.at - before.at) : noRates
-      const [from, to] = [before?.stats.latency, last.stats.latency]
       measured.set(name, {
         stats: last.stats,
         metrics: metricsOf(last.stats, rates),
-        recent: from && to && recordedBetween(from, to),
+        recent: before && recordedBetween(before.stats.latency, last.stats.latency),
       })
     }
     this.#readings = readings

@@ -27,13 +27,13 @@ export interface NodeMetrics extends Rates {
   readonly memoryBytesMax: number
   /** Number of under-replicated ring tokens, whose owners are not all known to hold the same entries. */
   readonly missing: number
-  /** Number of entries that lack a copy because a replica has no memory for them. Older nodes do not report it. */
-  readonly underReplicatedEntries?: number | undefined
+  /** Number of entries that lack a copy because a replica has no memory for them. */
+  readonly underReplicatedEntries: number
   /** Number of ring tokens that the node is taking over or pulling entries for. */
   readonly moving: number
   /** The keys that this node's clients request most often. */
   readonly hotKeys: readonly HotKey[]
-  /** The counts since the node started. Absent if its version has no publish and subscribe. */
+  /** The counts since the node started. */
   readonly pubsub?: PubSubStats
 }
 
@@ -96,7 +96,7 @@ export interface Condition {
 
 /** Combines a node's statistics and its per-second rates into the metrics that the console displays. */
 export function metricsOf(
-  { entries, bytes, memoryBytesMax, copies, hotKeys = [], pubsub }: NodeStats,
+  { entries, bytes, memoryBytesMax, copies, hotKeys, pubsub }: NodeStats,
   rates: Rates,
 ): NodeMetrics {
   return {

@@ -111,7 +111,8 @@ export async function clientSeedsOf(targets: readonly Target[], token: string | 
 
 /**
  * Returns the reason why a request must not go to a target, or undefined if it may. It reads the topology first, because
- * a node up to version 0.4.0 would execute a request for any fleet. The page gets to see a refused access token.
+ * a joining node has no fleet ID with which to refuse the request, and a client must get only seeds of this fleet. The
+ * page gets to see a refused access token.
  */
 async function objectionTo(target: Target, token: string | undefined): Promise<string | undefined> {
   if (target.identity === undefined) return undefined

@@ -11,6 +11,7 @@ const idle = {
   evictions: 0,
   published: 0,
   delivered: 0,
+  underReplicatedEntries: 0,
   entries: 9,
   replicas: 9,
   bytes: 9,

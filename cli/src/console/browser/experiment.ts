@@ -150,7 +150,7 @@ function hasRecovered({ nodes, ring }: FleetSnapshot): boolean {
 function copiesText({ nodes, copies }: FleetSnapshot): string {
   const places = Math.min(copies, nodes.filter(({ status }) => status === 'alive').length)
   if (places < 2) return 'but no key has a replica'
-  const lacksCopies = metricSumOf(nodes, ({ underReplicatedEntries = 0 }) => underReplicatedEntries) > 0
+  const lacksCopies = metricSumOf(nodes, ({ underReplicatedEntries }) => underReplicatedEntries) > 0
   return lacksCopies ? 'but some keys lack a copy' : `with ${places} copies of every key`
 }
 
