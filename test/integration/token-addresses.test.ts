@@ -81,15 +81,15 @@ test('with forced forwarding, a client contacts only its configured address, eve
   t.strictSame(other.seen, [])
 })
 
-test("a store's error reaches the visitor with a 5xx status, and keeps its code", async (t) => {
+test('the error of a call or a store reaches the visitor with a 5xx status, and keeps its code', async (t) => {
   const { socket } = await securedNode(t)
   const client = clientOf(t, { nodes: socket, token: 'wrong' })
-  await t.rejects(client.get('a'), { code: 'RINGHOLD_UNAUTHORIZED', status: 401 })
   const express = limits.expressRateLimitStore(client)
   const limiter = new (limits.flexibleRateLimiter(client, flexible))({ points: 5, duration: 1 })
   const large = { cookie: {}, cart: 'x'.repeat(2_000_000) }
   const calls = [
     () => promisify(sessionStore(clientOf(t, { nodes: socket })).set)('a', large),
+    () => client.get('a'),
     () => promisify(sessionStore(client).get)('a'),
     () => new Promise((_, reject) => new (limits.fastifyRateLimitStore(client))({}).incr('a', reject, 1_000, 5)),
     () => limits.nestThrottlerStorage(client).increment('a', 1_000, 5, 0, 'b'),

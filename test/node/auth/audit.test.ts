@@ -31,7 +31,7 @@ test('an access token is held to its rate limit, and the error says when to retr
       rateLimits.take(principal)
       taken++
     } catch (error) {
-      t.match(error, { code: 'RINGHOLD_QUOTA_EXCEEDED', status: 429 })
+      t.match(error, { code: 'RINGHOLD_QUOTA_EXCEEDED' })
       const { retryAfterMs } = (error as { facts: { retryAfterMs: number } }).facts
       if (!(retryAfterMs > 0 && retryAfterMs <= 100)) t.fail(`retry after ${retryAfterMs} ms`)
     }

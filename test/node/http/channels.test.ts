@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import { join } from 'node:path'
-import { channelBytesMax, messageBytesMax, RingholdError } from '@ringhold/sdk/internal/protocol'
+import { channelBytesMax, messageBytesMax, problemOf, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { pino } from 'pino'
 import { lineOf } from '#node/auth/token-list.js'
 import { PublishQueue } from '#node/http/channels/publish-queue.js'
@@ -180,7 +180,7 @@ test('an EventSource gets an empty stream instead of a temporary error, also on 
       [status, headers['content-type'], String(body)],
       [200, /^text\/event-stream/, /^retry: \d+\nid: 1\n: .*\n\n$/],
     )
-    t.equal((await replyTo({})).status, error.status)
+    t.equal((await replyTo({})).status, problemOf(error).status)
   }
 })
 

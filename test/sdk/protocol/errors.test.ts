@@ -50,6 +50,20 @@ test('an error message gives the problem and the advice, and explicit facts over
   t.same([error.executed, error.cause], ['no', cause])
 })
 
+test("an error's status is 5xx and can be assigned, while a node's reply has the status of the table", async (t) => {
+  for (const [code, { status = 500, retryable }] of entries) {
+    const error = new RingholdError(code)
+    t.strictSame(
+      [error.status, problemOf(error).status],
+      [status >= 500 ? status : retryable ? 503 : 500, status],
+      code,
+    )
+  }
+  const handled = new RingholdError('RINGHOLD_UNAUTHORIZED')
+  handled.status = 502
+  t.strictSame([handled.status, problemOf(handled).status], [502, 401])
+})
+
 test('an error round-trips through a problem details body', async (t) => {
   for (const [code, { status }] of entries) {
     if (status === undefined) continue
