@@ -26,7 +26,7 @@ export const clearThroughSplit: Scenario = {
       return dead.map(({ length }) => length).join() === '1,1,2'
     }
     await until(isPartitioned, 'each side has declared the other side dead', { everyMs: 100 })
-    const { ok, status } = await fetch(`${fleet.node(0).url}/v1/caches/default/keys`, { method: 'DELETE' })
+    const { ok, status } = await fetch(`${fleet.node(0).url}/v1/caches/default/keys?all=true`, { method: 'DELETE' })
     stage.check('the majority side accepts the clear', ok, { status })
     const away = (await fleet.reports())[2]?.entries ?? 0
     stage.check('the partitioned node still has entries', away > cleared.length / 4, { away })

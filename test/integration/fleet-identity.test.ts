@@ -41,7 +41,9 @@ async function impostorOf(t: Test, name: string, { url }: Relay): Promise<CacheN
 }
 
 async function keysOn(node: CacheNode): Promise<string[]> {
-  return ((await (await fetch(`${socketOf(node)}/v1/caches/default/keys`)).json()) as { keys: string[] }).keys.sort()
+  return (
+    (await (await fetch(`${socketOf(node)}/v1/caches/default/keys?limit=1000`)).json()) as { keys: string[] }
+  ).keys.sort()
 }
 
 async function clientOf(t: Test, seeds: readonly Relay[], options: Partial<RingholdOptions> = {}) {

@@ -17,7 +17,7 @@ export async function sharedFleet(count: number): Promise<readonly CacheNode[]> 
   }
   const nodes = await (sharedFleets.get(count) as Promise<readonly CacheNode[]>)
   await settle(nodes)
-  const reply = await fetch(`${nodes[0]?.clientUrl}/v1/caches/default/keys`, { method: 'DELETE' })
+  const reply = await fetch(`${nodes[0]?.clientUrl}/v1/caches/default/keys?all=true`, { method: 'DELETE' })
   if (!reply.ok) throw new Error(`could not clear the shared fleet: ${await reply.text()}`)
   return nodes
 }

@@ -19,7 +19,7 @@ test('a newcomer stays off the ring until it is reached, and both ends list the 
     t.equal(ring.members.length, 1)
   }
   t.match(await (await fetch(`${newcomer.clientUrl}/readyz`)).json(), { status: 503, detail: /n1 cannot reach n2/ })
-  const cleared = await fetch(`${first.clientUrl}/v1/caches/default/keys`, { method: 'DELETE' })
+  const cleared = await fetch(`${first.clientUrl}/v1/caches/default/keys?all=true`, { method: 'DELETE' })
   t.ok(cleared.ok, 'an invalidation does not wait for the newcomer')
   relay.point(`http://127.0.0.1:${peerPort}`)
   await agree([first, newcomer])

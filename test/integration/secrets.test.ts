@@ -32,7 +32,7 @@ test('only a ready seed with another secret, or with none, keeps a node from sta
 
 test('the peer port answers health checks without a secret, and has no data routes', async (t) => {
   const node = await addNode(t, [], 'n1', { secrets: [secret] })
-  const paths = ['/livez', '/readyz', '/v1/topology', '/v1/caches/default/keys']
+  const paths = ['/livez', '/readyz', '/v1/topology', '/v1/caches/default/keys?limit=9']
   const statuses = await Promise.all(paths.map(async (path) => (await send(node.peerUrl, { path })).status))
   t.strictSame(statuses, [200, 200, 404, 404])
 })

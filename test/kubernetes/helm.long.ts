@@ -82,6 +82,6 @@ test('a running fleet moves to mutual TLS, and the console reaches it', async (t
   const body = JSON.stringify({ token: await shell.run('echo "$RINGHOLD_TOKEN"') })
   await fetch(`${url}/token`, { method: 'POST', headers, body })
   const listsKey = async () =>
-    (await (await fetch(`${url}/v1/caches/default/keys`, { headers })).text()).includes('greeting')
+    (await (await fetch(`${url}/v1/caches/default/keys?limit=1000`, { headers })).text()).includes('greeting')
   await t.resolves(until(listsKey, 'the console lists the key', { withinMs: 60_000, everyMs: 1_000 }))
 })

@@ -51,6 +51,8 @@ const plainRequests: Readonly<Record<string, Parts>> = {
       { type: 'delete', key: 'k' },
     ],
   }),
+  listKeys: { query: 'stale=false' },
+  clearCache: { query: 'all=true' },
   subscribeMany: { query: 'channel=news' },
   executeFrames: { headers: { 'content-type': framesContentType } },
   upgradeConnection: { headers: { connection: 'upgrade', upgrade: upgradeProtocol } },

@@ -224,7 +224,12 @@ test('if the nodes require an access token, the console asks for one, and reads 
   await feedWhen(console, hasFigures)
   t.equal((await send('POST', batch, { body: get })).status, 403)
   t.equal((await send('POST', batch, { body: get, headers: key })).status, 200)
-  for (const path of ['/v1/events', '/v1/caches', '/v1/caches/default/keys', '/v1/caches/default/count?key=wrong'])
+  for (const path of [
+    '/v1/events',
+    '/v1/caches',
+    '/v1/caches/default/keys?limit=9',
+    '/v1/caches/default/count?key=wrong',
+  ])
     t.equal((await send('GET', path)).status, 403, path)
   const answers = ['misses', 'memory', 'slowlog', 'clients'].map((question) => `/answers/${question}`)
   for (const path of answers)

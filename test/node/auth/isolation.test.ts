@@ -255,7 +255,14 @@ const channelFrames: Row = async ({ fleet, viewer, cache }) => {
 
 const key = '/v1/caches/:cache/keys/text'
 const ttl = { json: { ttlMs: 3_600_000 } }
-const pages = ['', 'prefix=secret', 'prefix=nothing', 'limit=1', 'limit=3&cursor=8000', 'cursor=16000&stale=true']
+const pages = [
+  'stale=false',
+  'prefix=secret',
+  'prefix=nothing',
+  'limit=1',
+  'limit=3&cursor=8000',
+  'cursor=16000&stale=true',
+]
 const byCache = { queries: ['', 'cache=:cache'] }
 const batch = ['get', 'take', 'delete', 'increment'].map((type) => ({ type, key: 'number' }))
 
@@ -305,7 +312,7 @@ const routes: Readonly<Record<string, Row>> = {
   'POST /v1/commands': commandFrames,
   'GET /v1/stream': async (visit) => [await invalidations(visit), await channelFrames(visit)],
   'POST /v1/caches/:cache/tags/:tags/invalidate': http('POST /v1/caches/:cache/tags/tag/invalidate'),
-  'DELETE /v1/caches/:cache/keys': http('DELETE /v1/caches/:cache/keys', { queries: ['prefix=secret', ''] }),
+  'DELETE /v1/caches/:cache/keys': http('DELETE /v1/caches/:cache/keys', { queries: ['prefix=secret', 'all=true'] }),
 }
 
 /** Returns a row that sends commands on a new connection. */

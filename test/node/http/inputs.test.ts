@@ -15,38 +15,55 @@ const chunked = { ...form, 'transfer-encoding': 'chunked' }
 const hashSet = (fields: string) => `{"type":"hash.set","fields":{${fields}}}`
 const batch = (command: string) => `{"commands":[{"key":"k",${command}}]}`
 const oversized = (name: string) => `{"${name}":"${'x'.repeat(batchBytesMax + 100_000)}"}`
+const clear = 'DELETE keys?all=true'
+const fleet = { 'ringhold-fleet-id': 'ID' }
+const browser = { 'user-agent': 'node' }
 const operate = 'POST keys/new/operations'
 
 const rows: readonly Row[] = [
-  ['DELETE keys', form, 'user:', 400, /\?prefix=/],
-  ['DELETE keys', chunked, "'{prefix:user:}'", 400, /"prefix"/],
-  ['DELETE keys', {}, '{"params":{"pattern":"user:*"}}', 400, /"pattern"/],
-  ['DELETE keys', { prefix: 'user:' }, '', 400, /"prefix"/],
+  // A library has dropped the empty key.
+  ['GET keys', {}, '', 400, /\?limit=/],
+  ['GET keys?', fleet, '', 400, /\?limit=/],
+  ['GET keys?limit=1', {}, '', 200],
+  ['DELETE keys', {}, '', 400, /\?all=true/],
+  ['DELETE keys?', browser, '', 400, /\?all=true/],
+  ['DELETE keys', { ...fleet, ...browser }, '', 400, /\?all=true/],
+  ['DELETE keys?all=false', {}, '', 400, /"all"/],
+  ['DELETE keys?all=true&prefix=', {}, '', 400, /"prefix" is empty/],
+  // The SDK's clear, also behind a proxy that drops the "?" or names itself, and the console's.
+  ['DELETE keys?', fleet, '', 204],
+  ['DELETE keys', fleet, '', 204],
+  ['DELETE keys?', { ...fleet, ...browser }, '', 204],
+  ['DELETE keys', { ...fleet, 'user-agent': 'ringhold-cli' }, '', 204],
+  [clear, form, 'user:', 400, /\?prefix=/],
+  [clear, chunked, "'{prefix:user:}'", 400, /"prefix"/],
+  [clear, {}, '{"params":{"pattern":"user:*"}}', 400, /"pattern"/],
+  [clear, { prefix: 'user:' }, '', 400, /"prefix"/],
   ['DELETE keys?prefix=k', form, 'prefix=k1', 400, /"prefix"/],
   ['DELETE keys?prefix=k', form, 'prefix=k', 204, /body was ignored/],
-  ['DELETE keys', {}, '{"reason":"new prefix","prefix":null}', 204, /body was ignored/],
-  ['DELETE keys', { 'if-match': '*' }, '', 204, /"if-match"/],
-  ['DELETE keys', {}, '{ }\n', 204],
-  ['DELETE keys', chunked, '', 204],
-  ['DELETE keys', {}, '[]', 204],
-  ['DELETE keys', {}, '{"userIds":[1]}', 400, /"userIds"/],
-  ['DELETE keys', {}, '{"id":"k1"}', 400, /the body/],
-  ['DELETE keys', {}, '{"reason":"deploy","by":{"id":1}}', 204, /body was ignored/],
-  ['DELETE keys', { 'cache-tags': 't' }, '', 400, /"cache-tags"/],
-  ['DELETE keys', {}, 'purge the cache after a deploy', 204, /body was ignored/],
-  ['DELETE keys', {}, 'all', 204, /body was ignored/],
-  ['DELETE keys', {}, 'only user:*', 400, /the body/],
-  ['DELETE keys', {}, 'k1 k2', 400, /the body/],
-  ['DELETE keys', {}, '["a b c"]', 400, /the body/],
-  ['DELETE keys', {}, oversized('log'), 204, /body was ignored/],
-  ['DELETE keys', {}, oversized('keys'), 400, /"keys"/],
+  [clear, {}, '{"reason":"new prefix","prefix":null}', 204, /body was ignored/],
+  [clear, { 'if-match': '*' }, '', 204, /"if-match"/],
+  [clear, {}, '{ }\n', 204],
+  [clear, chunked, '', 204],
+  [clear, {}, '[]', 204],
+  [clear, {}, '{"userIds":[1]}', 400, /"userIds"/],
+  [clear, {}, '{"id":"k1"}', 400, /the body/],
+  [clear, {}, '{"reason":"deploy","by":{"id":1}}', 204, /body was ignored/],
+  [clear, { 'cache-tags': 't' }, '', 400, /"cache-tags"/],
+  [clear, {}, 'purge the cache after a deploy', 204, /body was ignored/],
+  [clear, {}, 'all', 204, /body was ignored/],
+  [clear, {}, 'only user:*', 400, /the body/],
+  [clear, {}, 'k1 k2', 400, /the body/],
+  [clear, {}, '["a b c"]', 400, /the body/],
+  [clear, {}, oversized('log'), 204, /body was ignored/],
+  [clear, {}, oversized('keys'), 400, /"keys"/],
   ['POST tags/t/invalidate', chunked, oversized('log'), 204, /body was ignored/],
-  ['DELETE keys', {}, '{"cache":false}', 204, /body was ignored/],
-  ['DELETE keys', {}, '{"cachePrefix":"user:"}', 400, /"cachePrefix"/],
-  ['DELETE keys', form, 'key_starts_with=user:', 400, /"key_starts_with"/],
-  ['DELETE keys', form, 'data={"prefix":"user:"}', 400, /"prefix"/],
-  ['DELETE keys', { pattern: 'user:*' }, '{"pattern":"user:*"}', 400, /"pattern"/],
-  ['DELETE keys', { 'x-key-prefix': 'user:' }, '', 400, /"x-key-prefix"/],
+  [clear, {}, '{"cache":false}', 204, /body was ignored/],
+  [clear, {}, '{"cachePrefix":"user:"}', 400, /"cachePrefix"/],
+  [clear, form, 'key_starts_with=user:', 400, /"key_starts_with"/],
+  [clear, form, 'data={"prefix":"user:"}', 400, /"prefix"/],
+  [clear, { pattern: 'user:*' }, '{"pattern":"user:*"}', 400, /"pattern"/],
+  [clear, { 'x-key-prefix': 'user:' }, '', 400, /"x-key-prefix"/],
   ['POST tags/t/invalidate', {}, 'purge the cache after a deploy', 204, /body was ignored/],
   ['DELETE keys/k', {}, 'the lease has ended', 204, /body was ignored/],
   ['DELETE keys/k', {}, 'If-Match: "1"', 400, /"If-Match"/],
@@ -58,9 +75,20 @@ const rows: readonly Row[] = [
   ['PUT keys/k', { 'if-absent': 'false' }, '2', 204, /"if-absent" was ignored/],
   ['PUT keys/new', { 'if-absent': 'true', 'if-none-match': '*' }, '2', 201, /"if-absent" was ignored/],
   ['DELETE keys/k', { 'if-version': '3' }, '', 400, /"if-version"/],
-  ['DELETE keys', {}, '{"ids":["a"]}', 400, /"ids"/],
-  ['DELETE keys', {}, '{"query":{"term":"a"}}', 400, /"query"/],
-  ['PUT keys/k', { tags: 'a', 'x-request-id': '1' }, '2', 204, /^the header "tags" was ignored; [^,]*$/],
+  [clear, {}, '{"ids":["a"]}', 400, /"ids"/],
+  [clear, {}, '{"query":{"term":"a"}}', 400, /"query"/],
+  ['PUT keys/k', { tags: 'a' }, '2', 400, /"tags" is unknown; use "cache-tags"/],
+  ['PUT keys/k', { 'cache-tag': 'a', 'ttl-ms': '60000' }, '2', 400, /use "cache-tags"/],
+  ['PUT keys/k', { tags: 'a', 'cache-tags': 'a', 'x-id': '1' }, '2', 204, /^the header "tags" was ignored; [^,]*$/],
+  ...['ttl', 'ttl_ms', 'ttlMs', 'x-ttl-seconds'].map(
+    (name): Row => ['PUT keys/k', { [name]: '5' }, '2', 400, /use "ttl-ms"/],
+  ),
+  ['PUT keys/k', { ttl: '5', 'ttl-ms': '60000', throttle: '1' }, '2', 204, /^the header "ttl" was ignored; [^,]*$/],
+  ['POST keys/k/increment', { ttl: '5' }, '', 400, /use "ttl-ms"/],
+  ['POST keys/k/increment', { tags: 'a' }, '', 200, /"tags" was ignored/],
+  [operate, { 'x-tags': 'a' }, hashSet('"a":1'), 400, /use "cache-tags"/],
+  ['GET keys/k', { ttl: '5' }, '', 200, /"ttl" was ignored/],
+  ['DELETE keys/k', { ttl: '5' }, '', 204, /"ttl" was ignored/],
   ['PUT keys/k', { 'ttl-ms': '60000.0' }, '2', 204],
   ['PUT keys/k', { 'ttl-ms': '60.000' }, '2', 400, /ttl-ms/],
   ['POST keys/k/take', { 'if-match': '*', 'ringhold-lease': '1' }, '', 400, /cannot be combined/],
@@ -89,10 +117,11 @@ const rows: readonly Row[] = [
 ]
 
 test('requests as people write them', async (t) => {
-  const { clientUrl } = await addNode(t, [], 'n1')
+  const { clientUrl, fleetIds } = await addNode(t, [], 'n1')
   const ask = (request: string, body = '', given: Headers = {}) => {
     const [method = '', path] = request.split(' ')
     const headers = given === chunked ? given : { ...given, 'content-length': String(Buffer.byteLength(body)) }
+    if ('ringhold-fleet-id' in given) Object.assign(headers, { 'ringhold-fleet-id': fleetIds[0] })
     return send(clientUrl, { method, path: `/v1/caches/c/${path}`, headers, body })
   }
 

@@ -33,8 +33,6 @@ export interface RestApp {
   now: number
   answers: Readiness
   readonly accounts: Accounts
-  /** The messages that were logged as warnings or errors. */
-  readonly logged: string[]
 }
 
 /**
@@ -56,7 +54,6 @@ export function restApp(t: Test, members: readonly string[] = ['n1']): RestApp {
     now: 0,
     answers: 'yes',
     accounts,
-    logged: [],
     execute: (...command) => executor.begin(...command),
   }
   const moment = () => ({ now: rest.now, wallMs: 1_700_000_000_000 + rest.now })
@@ -91,7 +88,7 @@ export function restApp(t: Test, members: readonly string[] = ['n1']): RestApp {
     ownCopy: () => ({ role: 'coordinator', hit: undefined }),
     onFault: (error) => t.fail(String(error)),
   })
-  const logger = pino({ level: 'warn' }, { write: (line) => void rest.logged.push(JSON.parse(line).msg) })
+  const logger = pino({ level: 'silent' })
   const app = newListener({ self: 'n1', logger, fastPath })
   checkRouteInputs(app)
   const writes = new KeyWrites(keys)

@@ -79,7 +79,7 @@ function requestsOf(random: Random, token: string | undefined): Record<string, (
       json('POST /v1/caches/default/batch', {
         commands: [{ type: 'set', key, base64: btoa(value) }, ...keys.map((key) => ({ type: 'get', key }))],
       }),
-    listings: () => http('GET /v1/caches/default/keys') + http('GET /v1/caches/default/keys/hash/fields'),
+    listings: () => http('GET /v1/caches/default/keys?limit=1000') + http('GET /v1/caches/default/keys/hash/fields'),
     publish: () => http('POST /v1/channels/news', value) + http('POST /v1/channels/secret', value),
     'event stream': () => head('GET /v1/channels/news', ''),
     'requests behind an event stream': () =>

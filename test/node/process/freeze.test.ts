@@ -85,7 +85,7 @@ test('a write or clear has no effect if its client disconnected while the node w
   const { hostname, port } = new URL(client)
   const paths = Array.from({ length: 20 }, (_, at) => keyPath('default', `late-${at}`))
   const clears = {
-    whole: 'DELETE /v1/caches/whole/keys',
+    whole: 'DELETE /v1/caches/whole/keys?all=true',
     prefixed: 'DELETE /v1/caches/prefixed/keys?prefix=k',
     tagged: 'POST /v1/caches/tagged/tags/t/invalidate',
   }

@@ -52,7 +52,7 @@ test('the event stream reports changes, and resumes after Last-Event-ID', async 
   await agree(nodes)
   const joined = await waitForEvent({ type: 'member', name: 'n2', status: 'alive' })
   await waitForEvent({ type: 'ring', ring: first.ring.checksum, members: 2 })
-  await send(first.clientUrl, { method: 'DELETE', path: '/v1/caches/pages/keys' })
+  await send(first.clientUrl, { method: 'DELETE', path: '/v1/caches/pages/keys?all=true' })
   const cut = await waitForEvent({ type: 'cut', cache: 'pages' })
 
   const later = read(await open(t, first.clientUrl, { 'last-event-id': joined.id }))

@@ -358,21 +358,3 @@ test('the buffer of a request body is returned to the pool, even if the request 
   t.match(await app.inject({ method: 'PUT', url, payload: Buffer.alloc(1_048_577) }), { statusCode: 413 })
   t.ok(areUnused(accounts))
 })
-
-test('a misspelled TTL header is ignored, and reported in every reply and once in the log', async (t) => {
-  const { app, logged } = restApp(t)
-  const url = '/v1/caches/default/keys/k'
-  const put = (headers: Record<string, string>) => app.inject({ method: 'PUT', url, headers, payload: '1' })
-  const names = ['ttl', 'ttl_ms', 'ttlMs', 'x-ttl-seconds']
-  const warningOf = (name: string) =>
-    `the header "${name.toLowerCase()}" was ignored; use "ttl-ms" to set a TTL in milliseconds`
-  for (const name of [...names, ...names]) {
-    const { statusCode, headers } = await put({ [name]: '5000' })
-    t.strictSame([statusCode < 300, headers['ringhold-warning']], [true, warningOf(name)])
-    t.equal((await app.inject({ method: 'GET', url })).headers['ttl-ms'], undefined)
-  }
-  const counted = await app.inject({ method: 'POST', url: `${url}/increment`, headers: { ttl: '5' } })
-  t.equal(counted.headers['ringhold-warning'], warningOf('ttl'))
-  t.equal((await put({ 'ttl-ms': '5000', throttle: '1' })).headers['ringhold-warning'], undefined)
-  t.strictSame(logged, names.map(warningOf))
-})

@@ -77,7 +77,7 @@ export const rootRoute: FastifyPluginCallbackTypebox<RootRouteOptions> = (app, {
 function textOf(self: string): string {
   return `This is ${self}, a node of a Ringhold fleet.
 
-  /v1/caches/default/keys          list the keys of a cache
+  /v1/caches/default/keys?limit=9  list the keys of a cache
   /v1/caches/default/keys/{key}    GET, PUT or DELETE a value
   /v1/topology                     the members of the fleet
   /v1/stats, /metrics              statistics of this node

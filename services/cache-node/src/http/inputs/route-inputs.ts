@@ -3,10 +3,11 @@
  *
  *      a part that the route takes                                  ─► the route reads it
  *      any other prefix or condition, if the route `destroys`       ─► 400, and nothing changes
+ *      a misspelled TTL or tags header, without the right one       ─► 400, and nothing changes
  *      any other part                                               ─► ringhold-warning, and the status stays
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { headerNames } from '@ringhold/sdk/internal/protocol'
+import { headerNames, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { FastifyInstance, FastifyReply, FastifyRequest, FastifySchema, preHandlerHookHandler } from 'fastify'
 import { hasBody } from '../../net/strictness.ts'
 import { quoted } from '../../net/validation-errors.ts'
@@ -16,13 +17,10 @@ import { checkUnusedBody, tooBroad } from './unused-body.ts'
 import { conditionHeaders, type UnusedHeader, unusedHeadersOf } from './unused-headers.ts'
 import { ignoredHeader, warn, withWarning } from './warnings.ts'
 
-/** The minimum interval between two log lines about one misspelled TTL header, which a client sends with every write. */
-const misspellingLogIntervalMs = 60_000
 const ignoredBody = 'the body was ignored; this route takes none'
 
 /** Checks the requests of all routes that are added afterwards. */
 export function checkRouteInputs(app: FastifyInstance): void {
-  const logMisspelling = misspellingLog()
   app.addHook('onRoute', (route) => {
     const { schema = {}, method, onRequest = [], preHandler = [] } = route
     const check: preHandlerHookHandler = (request, reply, next) => {
@@ -31,8 +29,11 @@ export function checkRouteInputs(app: FastifyInstance): void {
         for (const header of unused) {
           if (schema.destroys && narrows(header, request, schema.destroys))
             throw tooBroad(`the header "${header.name}"`, schema.destroys.scope)
+          if (prolongs(header, request, schema))
+            throw new RingholdError('RINGHOLD_BAD_REQUEST', {
+              detail: `the header "${header.name}" is unknown; ${header.reason}`,
+            })
           warn(reply.raw, ignoredHeader(header.name, header.reason))
-          logMisspelling(request, header)
         }
       }
       checkQuery(request, reply, schema)
@@ -84,6 +85,12 @@ function narrows(
   return conditionHeaders.includes(meant) && (name === meant || value !== headers[meant])
 }
 
+/** Returns whether ignoring a misspelled header would let an entry outlive its TTL or the invalidation of its tags. */
+function prolongs({ name, meant }: UnusedHeader, { headers }: FastifyRequest, { fields = {} }: FastifySchema): boolean {
+  if (meant !== headerNames.ttl && meant !== headerNames.tags) return false
+  return meant in fields && !(meant in headers) && headers[name] !== ''
+}
+
 /** A route that has a `querystring` has already refused other parameters. */
 function checkQuery(request: FastifyRequest, reply: FastifyReply, { querystring }: FastifySchema): void {
   const query = request.query as { readonly prefix?: string }
@@ -97,18 +104,4 @@ function checkBody(request: FastifyRequest, reply: FastifyReply, { takes, body, 
   if (takes !== undefined || body !== undefined || !hasBody(request.raw)) return
   if (destroys === undefined || checkUnusedBody(request, (request.body as Body).bytes, destroys.scope))
     warn(reply.raw, ignoredBody)
-}
-
-/** Returns a function that logs a misspelled TTL header, because entries that never expire concern the operator too. */
-function misspellingLog(): (request: FastifyRequest, header: UnusedHeader) => void {
-  // The map stays small, because only a few hundred names count as misspellings.
-  const loggedAt = new Map<string, number>()
-  return ({ log, params, raw }, { name, meant, reason }) => {
-    if (meant !== headerNames.ttl || name === meant) return
-    const now = performance.now()
-    if (now - (loggedAt.get(name) ?? Number.NEGATIVE_INFINITY) < misspellingLogIntervalMs) return
-    loggedAt.set(name, now)
-    const { cache } = params as { cache?: string }
-    log.warn({ header: name, cache, address: raw.socket.remoteAddress }, ignoredHeader(name, reason))
-  }
 }

@@ -1,7 +1,7 @@
 /** Routes that list, count, clear or invalidate the keys of whole caches. Single-key routes are in routes.ts. */
 import type { IncomingMessage } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { batchBytesMax, checkCacheName, parseTags, RingholdError } from '@ringhold/sdk/internal/protocol'
+import { batchBytesMax, checkCacheName, headerNames, parseTags, RingholdError } from '@ringhold/sdk/internal/protocol'
 import * as Type from 'typebox'
 import type { Authorizer } from '../../auth/authorizer.ts'
 import { completeListing } from '../../auth/listable-caches.ts'
@@ -48,7 +48,7 @@ const nextCursor = Type.Optional(Type.String({ description: 'The cursor for the 
 
 const listSchema = {
   operationId: 'listKeys',
-  description: 'Requires the read permission.',
+  description: 'Requires the read permission, and at least one query parameter, such as limit.',
   summary: 'List the keys of a cache across the fleet, one page at a time',
   params,
   querystring: Type.Object({ prefix, limit, cursor, stale }, strict),
@@ -90,15 +90,17 @@ const countSchema = {
   querystring: Type.Object({ prefix }, strict),
   response: { 200: Type.Object({ count: Count }) },
 }
+const all = Type.Optional(Type.String({ pattern: '^true$', title: 'true' }))
 const deleted = { 204: { description: 'The entries were deleted.' } }
 const clearSchema = {
   operationId: 'clearCache',
-  description: 'Requires the admin permission.',
+  description: 'Requires the admin permission, and either all=true or a prefix.',
   summary: 'Delete all keys of a cache, or all keys with a prefix',
   params,
-  querystring: Type.Object({ prefix }, strict),
+  querystring: Type.Object({ prefix, all }, strict),
   parsedQuery: Type.Object({
     prefix: Type.Optional(Type.String({ minLength: 1, description: 'Delete only keys that start with this prefix.' })),
+    all: Type.Optional(Type.Boolean({ description: 'Must be true to delete all keys, without a prefix.' })),
   }),
   destroys: { scope: 'cache' } as const,
   replies: deleted,
@@ -126,6 +128,7 @@ export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app,
 
   app.get('/v1/caches/:cache/keys', { schema: listSchema }, async ({ raw, params, query }) => {
     const scans = enter(raw, { type: 'keys', ...params })
+    if (Object.keys(query).length === 0) throw emptyKeyError('To list the keys, add ?limit=1000.')
     const limit = numberOf(query.limit)
     const includeStale = query.stale === 'true'
     const { keys, cursor } = await scans.keys({ ...params, ...query, limit, includeStale }, raw.socket)
@@ -150,13 +153,17 @@ export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app,
   })
 
   app.delete('/v1/caches/:cache/keys', { schema: clearSchema }, async ({ raw, params, query }, reply) => {
-    if (query.prefix === '') {
+    const { prefix, all } = query
+    if (prefix === '') {
       // Reject an empty prefix, so that an unset variable in a script does not clear the whole cache.
       throw new RingholdError('RINGHOLD_BAD_OPTION', {
-        detail: 'query parameter "prefix" is empty; omit it to clear the whole cache',
+        detail: 'query parameter "prefix" is empty; send all=true instead to clear the whole cache',
       })
     }
-    await enter(raw, { type: 'clear', ...params }).clear({ ...params, ...query }, raw.socket)
+    const scans = enter(raw, { type: 'clear', ...params })
+    if (prefix === undefined && all === undefined && !isOwnClient(raw))
+      throw emptyKeyError('To clear the cache, add ?all=true.')
+    await scans.clear({ ...params, ...(prefix !== undefined && { prefix }) }, raw.socket)
     return reply.code(204).send()
   })
 
@@ -169,6 +176,21 @@ export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app,
     return reply.code(204).send()
   })
   done()
+}
+
+/** Many libraries drop an empty path segment, so a request for the key "" or "." arrives at the routes for all keys. */
+function emptyKeyError(cure: string): RingholdError {
+  const detail = 'the request has no key and no query parameter'
+  return new RingholdError('RINGHOLD_BAD_KEY', { detail, advice: `Check that the key is not empty. ${cure}` })
+}
+
+/**
+ * Returns whether a request comes from the SDK or the console. They clear without `all=true`, which nodes of 0.11.0
+ * refuse. Two of their three marks suffice, because a proxy may change one, and another client may have one too.
+ */
+function isOwnClient({ url, headers }: IncomingMessage): boolean {
+  const { 'user-agent': agent = 'ringhold-cli' } = headers
+  return [url?.endsWith('?'), headerNames.fleetId in headers, agent === 'ringhold-cli'].filter(Boolean).length >= 2
 }
 
 function numberOf(digits: string | undefined): number | undefined {
