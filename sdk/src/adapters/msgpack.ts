@@ -14,7 +14,8 @@
 import { Buffer } from 'node:buffer'
 import { Decoder, Encoder, ExtData, ExtensionCodec } from '@msgpack/msgpack'
 import { type Codec, msgpackType } from '../codecs/codec.ts'
-import { badValue, type Format, serializableOf } from '../codecs/json.ts'
+import { type Format, serializableOf } from '../codecs/formats.ts'
+import { badValue } from '../codecs/json.ts'
 import { asBuiltIn } from '../codecs/members.ts'
 import { kindOf, littleEndianOf, typedArrayKinds, typedArrayOf } from '../codecs/typed-arrays.ts'
 

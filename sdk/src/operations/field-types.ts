@@ -5,8 +5,9 @@
  *       NUL · the codec's content type · NUL · the encoded value
  */
 import { type Codec, copyOf, type EncodeOptions, encode } from '../codecs/codec.ts'
-import { jsonOf, typedJson } from '../codecs/json.ts'
+import { jsonOf } from '../codecs/json.ts'
 import type { ValueWarner } from '../codecs/members.ts'
+import { typedJson } from '../codecs/typed-json.ts'
 import { badOption } from '../protocol/bad-option.ts'
 import { bufferOf, quoted } from '../protocol/element-names.ts'
 import { defaultLimits, RingholdError } from '../protocol/index.ts'
