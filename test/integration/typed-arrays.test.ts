@@ -75,11 +75,11 @@ for (const [name, codec] of Object.entries({ typedJson, msgpack })) {
   })
 }
 
-test('the stored forms are little-endian, and those of bytes are unchanged', async (t) => {
+test('the stored forms are little-endian', async (t) => {
   const text = (value: unknown) => encode(value, { codec: typedJson }).value
   const hex = (value: unknown) => Buffer.from(encode(value, { codec: msgpack }).value).toString('hex')
   t.equal(text(Float32Array.of(0.5)), '{"$Float32Array":"AAAAPw=="}')
-  t.equal(text([Buffer.of(1)]), '[{"type":"Buffer","data":[1]}]')
+  t.equal(text([Buffer.of(1)]), '[{"$Buffer":"AQ=="}]')
   t.equal(hex([Buffer.of(1), Uint8Array.of(2), new DataView(Uint8Array.of(3).buffer)]), '93c40101c40102c40103')
   t.equal(hex(Float32Array.of(0.5)), 'c70504070000003f')
   const others = [Int8Array, Uint8ClampedArray, Int16Array, Uint16Array, Int32Array, Uint32Array, Float32Array]

@@ -67,7 +67,10 @@ extensionCodec.register({
 })
 
 const format: Format = {
-  keepsBytes: true,
+  keepsViews: true,
+  isLenient: false,
+  nonFinite: (value) => value,
+  undefinedItem: () => null,
   bigint: (value) => value,
   // MessagePack has no invalid date, so it becomes null, as in JSON. A valid date is copied, because the encoder does
   // not recognize a Date from another realm, such as a `vm` context.
