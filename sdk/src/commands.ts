@@ -136,6 +136,8 @@ export interface Target {
   /** The TTL for writes that do not specify one, or undefined for no expiry. */
   readonly ttlMs: number | undefined
   readonly codec: Codec | undefined
+  /** Whether a value is stored as `typedJson` if plain JSON would change it. That is so without a codec and a schema. */
+  readonly keepsTypes?: boolean | undefined
   /** Gets the warnings about the values that are encoded. */
   readonly events?: ValueWarner
 }
@@ -170,11 +172,17 @@ export function getWithTagsCommand({ cache, limits }: Target, key: unknown): Get
 }
 
 export function setCommand(target: Target, key: unknown, value: unknown, options: SetOptions): CountedSet {
-  const { cache, limits, codec, events } = target
+  const { cache, limits, codec, keepsTypes, events } = target
   const { ttlMs = target.ttlMs } = options
   if (options.ttlMs !== undefined) checkTtlMs(options.ttlMs, Date.now)
   const condition = conditionOf(options)
-  const { value: stored, contentType } = encode(value, { contentType: options.contentType, limits, codec, events })
+  const { value: stored, contentType } = encode(value, {
+    contentType: options.contentType,
+    limits,
+    codec,
+    keepsTypes,
+    events,
+  })
   const command: CountedSet = {
     type: 'set',
     cache,

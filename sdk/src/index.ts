@@ -5,6 +5,7 @@ export type { CacheOptions, CallOptions, EntryOptions, ManyOptions, NearCacheOpt
 export { Ringhold } from './client.ts'
 export type { ClientStats } from './client-state.ts'
 export type { Codec } from './codecs/codec.ts'
+export { json } from './codecs/default-json.ts'
 export { typedJson } from './codecs/typed-json.ts'
 export type {
   CountOptions,

@@ -121,9 +121,9 @@ export interface RingholdOptions {
    */
   readonly nearCache?: NearCacheOptions | undefined
   /**
-   * The codec for objects and BigInts, in every cache that does not set its own. `typedJson` and `msgpack` (from
-   * `@ringhold/sdk/msgpack`) preserve Date, Map, Set, BigInt and typed arrays. A value that cannot be decoded is a
-   * miss, and is emitted as `error`. Default: JSON.
+   * The codec for objects and BigInts, in every cache that does not set its own. Use `json` if other programs than the
+   * SDK read the values. With any other codec, a value that cannot be decoded is a miss, and is emitted as `error`.
+   * Default: plain JSON, or `typedJson` for a value that contains a Date, a Map or another type that JSON lacks.
    */
   readonly codec?: Codec | undefined
 }

@@ -1,7 +1,7 @@
 /** The result types of the SDK's methods, and the decoders that convert command outcomes into those results. */
 
-import { type Codec, copyOf, decodeHit } from './codecs/codec.ts'
-import type { CountedSet, ExportedEntry, WithMinCopies } from './commands.ts'
+import { copyOf, decodeHit } from './codecs/codec.ts'
+import type { CountedSet, ExportedEntry, Target, WithMinCopies } from './commands.ts'
 import {
   type DeleteCommand,
   type Deleted,
@@ -116,10 +116,10 @@ export interface ValueDecoders {
  * the error is reported.
  */
 export function decodersFor(
-  { codec, hasSchema }: { readonly codec: Codec | undefined; readonly hasSchema: boolean },
+  { codec, keepsTypes, hasSchema }: Pick<Target, 'codec' | 'keepsTypes'> & { readonly hasSchema: boolean },
   report: (error: RingholdError) => void,
 ): ValueDecoders {
-  if (codec === undefined && !hasSchema) return defaultDecoders
+  if (codec === undefined && !hasSchema) return keepsTypes ? defaultDecoders : jsonDecoders
   return createDecoders((hit) => {
     try {
       const value = decodeHit(hit, codec)
@@ -175,7 +175,8 @@ function createDecoders(decode: ValueDecoders['decode']): ValueDecoders {
 /**
  * The decoders that all caches without a codec share, so that call sites on the hot path always see the same functions.
  */
-const defaultDecoders = createDecoders((hit) => decodeHit(hit))
+const defaultDecoders = createDecoders((hit) => decodeHit(hit, undefined, true))
+const jsonDecoders = createDecoders((hit) => decodeHit(hit))
 
 export const bytesDecoder: ResultDecoder<GetCommand, Entry<Uint8Array> | undefined> = {
   read: (outcome) => {

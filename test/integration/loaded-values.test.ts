@@ -15,7 +15,7 @@ async function stage(t: Test) {
   return { client, errors }
 }
 
-type Row = { id: number | bigint }
+type Row = { id: number; file?: Blob }
 const validate = (value: unknown) => ((value as Row)?.id ? { value: value as Row } : { issues: [{ message: 'no ID' }] })
 const schema: StandardSchema<Row, Row> = { '~standard': { version: 1, validate } }
 const badValue = { code: 'RINGHOLD_BAD_VALUE' }
@@ -30,7 +30,7 @@ test('a result that cannot be stored is returned to all its callers, with one ev
     [{ id: 1 }, { ttlMs: () => Number.NaN }, 'RINGHOLD_BAD_TTL'],
     [{ id: 1 }, { ttlMs: () => '5' as never }, 'RINGHOLD_BAD_TTL'],
     [{ id: 1 }, { ttlMs: () => Date.now() }, 'RINGHOLD_BAD_TTL'],
-    [{ id: 1n }, {}, 'RINGHOLD_BAD_VALUE'],
+    [{ id: 1, file: new Blob([]) }, {}, 'RINGHOLD_BAD_VALUE'],
   ]
   for (const [row, options, code] of rows) {
     t.strictSame(await Promise.all([1, 2].map(() => client.getOrSet('row', () => row, options))), [row, row])
@@ -44,7 +44,7 @@ test('a result that cannot be stored is returned to all its callers, with one ev
     )
   }
   await t.rejects(
-    validated.getOrSet('row', () => ({ id: 0n })),
+    validated.getOrSet('row', () => ({ id: 0, file: new Blob([]) })),
     badValue,
     'the schema still applies',
   )
@@ -136,7 +136,7 @@ test('refresh runs its loader once for a value that can never be stored', async 
   generous.on('error', () => {})
   const large = 'x'.repeat(2 ** 20 + 1)
   const rows: [Ringhold, unknown, LoadOptions, string][] = [
-    [client, 1n, {}, 'RINGHOLD_BAD_VALUE'],
+    [client, /a/, {}, 'RINGHOLD_BAD_VALUE'],
     [client, 1, { ttlMs: () => Number.NaN }, 'RINGHOLD_BAD_TTL'],
     [client, large, {}, 'RINGHOLD_VALUE_TOO_LARGE'],
     [generous, large, {}, 'RINGHOLD_VALUE_TOO_LARGE'],

@@ -45,6 +45,7 @@ Ringhold.connect = async (): Promise<object> => unusable
 
 export class RingholdPartialError extends RingholdError {}
 
+export const json: object = unusable
 export const typedJson: object = unusable
 
 export function limitHeaders(): never {

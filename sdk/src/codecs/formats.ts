@@ -56,7 +56,7 @@ export function convertForm(value: unknown, name: string | number, walk: Walk): 
   if (typeof value === 'bigint') return format.bigint(value)
   if (typeof value === 'function' || typeof value === 'symbol') return undefined
   if (typeof value !== 'object' || value === null) return value
-  if (holders.includes(value)) throw badValue(`the value cannot be serialized: \`${name}\` is a circular reference`)
+  if (holders.includes(value)) throw new TypeError(`\`${name}\` is a circular reference`)
   holders.push(value)
   const converted = convertObject(value, name, walk)
   holders.pop()

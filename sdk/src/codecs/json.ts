@@ -7,19 +7,20 @@
  */
 import { types } from 'node:util'
 import { isWellFormed, RingholdError } from '../protocol/index.ts'
-import { tracesOf, type ValueWarner, warnOfJsonLosses } from './members.ts'
+import { tracesOf, type ValueWarner, warnOfJsonLosses, warnOfStreams } from './members.ts'
 import { isPlain, isStream } from './streams.ts'
 
 /**
  * Serializes a value as JSON. Throws RINGHOLD_BAD_VALUE if that is impossible or would lose the value's content.
- * `events` gets the warnings about nested typed arrays and streams.
+ * `events` gets the warnings about nested typed arrays and streams. `withTags` returns the data that is serialized in
+ * place of the value, with tags for the types of `typedJson`, which are then no loss.
  */
-export function jsonOf(value: unknown, events?: ValueWarner): string {
-  const loss = lossOf(value)
+export function jsonOf(value: unknown, events?: ValueWarner, withTags?: (value: unknown) => unknown): string {
+  const loss = withTags && hasTag(value) ? undefined : lossOf(value)
   if (loss !== undefined) throw badValue(loss)
   let json: string | undefined
   try {
-    json = JSON.stringify(value)
+    json = JSON.stringify(withTags ? withTags(value) : value)
   } catch (cause) {
     throw badValue(
       `the value cannot be serialized as JSON: ${cause instanceof Error ? cause.message : String(cause)}${/BigInt/.test(String(cause)) ? '; use the typedJson codec' : ''}`,
@@ -35,9 +36,16 @@ export function jsonOf(value: unknown, events?: ValueWarner): string {
     throw badValue(`JSON would turn ${nameOf(value)} into {}: store a plain object with the fields that you need`)
   }
   const traces = tracesOf(json)
-  const hasLossyMember = traces.hasEmptyObject && checkMembers(value as object)
-  if (events && (hasLossyMember || traces.hasIndex || traces.hasStreamState)) warnOfJsonLosses(events, value, traces)
+  const hasLossyMember = traces.hasEmptyObject && checkMembers(value as object, withTags !== undefined)
+  if (events === undefined || !(hasLossyMember || traces.hasIndex || traces.hasStreamState)) return json
+  if (withTags) warnOfStreams(events, value)
+  else warnOfJsonLosses(events, value, traces)
   return json
+}
+
+/** Returns whether a value has a type that JSON refuses or empties, and for which `typedJson` has a tag. */
+function hasTag(value: unknown): boolean {
+  return typeof value === 'bigint' || types.isMap(value) || types.isSet(value) || types.isTypedArray(value)
 }
 
 export const unawaited = 'the value is a promise or a query: await it first'
@@ -104,16 +112,20 @@ export function isEmptied(value: object): boolean {
  * Throws RINGHOLD_BAD_VALUE if a nested member lost its content, and returns whether one is a typed array or a stream,
  * which only gets a warning. It runs only if the JSON contains `{}`.
  */
-function checkMembers(value: object): boolean {
+function checkMembers(value: object, isTagged: boolean): boolean {
   let hasLossyMember = false
   const holders = [value]
   for (let holder = holders.pop(); holder !== undefined; holder = holders.pop()) {
     // Skip objects with a `toJSON` method, because their members may not appear in the JSON.
     if (typeof (holder as Methods).toJSON === 'function') continue
+    if (isTagged && hasTag(holder)) {
+      if (!types.isTypedArray(holder)) holders.push([...(holder as Iterable<unknown>)])
+      continue
+    }
     for (const name of Object.keys(holder)) {
       const member = (holder as Record<string, unknown>)[name]
       if (typeof member !== 'object' || member === null) continue
-      const loss = memberLossOf(member)
+      const loss = isTagged && hasTag(member) ? undefined : memberLossOf(member)
       if (loss !== undefined) throw badValue(`in \`${name}\`: ${loss}`)
       hasLossyMember ||= ArrayBuffer.isView(member) || isStream(member)
       holders.push(member)

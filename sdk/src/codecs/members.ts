@@ -68,7 +68,11 @@ export function isBuiltIn(codec: object): boolean {
 
 /** Warns of the streams in a value that `codec` has encoded, if that is a built-in one. */
 export function warnOfNestedStreams(events: ValueWarner, value: unknown, codec: object): void {
-  if (!(builtIn in codec)) return
+  if (builtIn in codec) warnOfStreams(events, value)
+}
+
+/** Warns of the streams in a value that is stored in a built-in format. */
+export function warnOfStreams(events: ValueWarner, value: unknown): void {
   visitObjects(value, (member, field) =>
     hasToJson(member) || ArrayBuffer.isView(member) ? undefined : unlessStream(events, member, field),
   )

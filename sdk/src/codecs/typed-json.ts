@@ -31,7 +31,7 @@ export const typedJson: Codec = asBuiltIn<Codec>({
 
 const utf8 = new TextDecoder('utf-8', { fatal: true })
 
-class TypedFormat implements Format {
+export class TypedFormat implements Format {
   readonly keepsViews = false
   readonly isLenient: boolean
   /** Whether the output is `typedJson`. A lenient format writes plain JSON unless it has met a type that needs a tag. */

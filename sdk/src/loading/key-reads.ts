@@ -3,9 +3,12 @@
 import { decoderOfCall } from '../cache-context.ts'
 import { settingsAfterWait } from '../call/delayed-calls.ts'
 import { coveredMiss } from '../call/late-invalidations.ts'
-import { jsonType, lacksCodecFor } from '../codecs/codec.ts'
+import { lacksCodecFor } from '../codecs/codec.ts'
+import { jsonType } from '../codecs/default-json.ts'
+import { freezeTyped, frozen } from '../codecs/shared-values.ts'
+import { typedType } from '../codecs/typed-json.ts'
 import type { Engine } from '../engine.ts'
-import { frozen, type NearEntry } from '../near-cache/near-cache.ts'
+import type { NearEntry } from '../near-cache/near-cache.ts'
 import { type GetCommand, keptOf, lockType, type OutcomeOf, RingholdError, type Version } from '../protocol/index.ts'
 import type { ResultDecoder } from '../result-decoder.ts'
 import type { ReadOutcome } from '../tracing/channels.ts'
@@ -105,12 +108,13 @@ export async function validate(
 }
 
 /**
- * Freezes a JSON value if a near cache is enabled, for consistency with near cache hits. Those are frozen unless the
- * cache has a schema.
+ * Freezes a value if a hit from the cache's near cache would be frozen too.
  */
-export function shared({ near, validator }: LoadingCache, value: unknown, contentType: string): unknown {
-  const isShared = near !== undefined && validator === undefined && contentType === jsonType
-  return isShared && !Object.isFrozen(value) ? frozen(value) : value
+export function shared({ near, validator, target }: LoadingCache, value: unknown, contentType: string): unknown {
+  if (near === undefined || validator !== undefined || Object.isFrozen(value)) return value
+  if (contentType === jsonType) frozen(value)
+  else if (contentType === typedType && target.keepsTypes) freezeTyped(value)
+  return value
 }
 
 /**

@@ -316,7 +316,7 @@ export class NearEntry implements Hit {
   readonly contentType: string
   readonly version: Version
   readonly tags: Uint8Array | undefined
-  /** The decoded value, or undefined if the value is bytes, which are then in `value`. */
+  /** The frozen value or a `SharedTyped`, or undefined if the value is bytes, which are then in `value`. */
   readonly decoded: unknown
   readonly value: Uint8Array
   /** This key's index in the hash table that records when keys were last invalidated. */
@@ -346,7 +346,7 @@ export class NearEntry implements Hit {
     this.contentType = contentType
     this.version = version
     this.tags = tags && new Uint8Array(tags)
-    this.decoded = isBytes ? undefined : frozen(decoded)
+    this.decoded = isBytes ? undefined : decoded
     this.value = isBytes ? decoded : nothing
     this.slot = slot
     this.tagSlots = tagSlots
@@ -378,26 +378,4 @@ export class NearEntry implements Hit {
     this.logicalTime = logicalTime
     this.stream = stream
   }
-}
-
-/** Deep-freezes a value that was parsed from JSON. */
-export function frozen(value: unknown): unknown {
-  const open: object[] = []
-  for (let next = value; isObject(next); next = open.pop()) {
-    if (Array.isArray(next)) {
-      for (let at = 0; at < next.length; at++) if (isObject(next[at])) open.push(next[at])
-    } else {
-      // Unlike `Object.values`, this loop allocates nothing.
-      for (const name in next) {
-        const member = next[name]
-        if (isObject(member) && Object.hasOwn(next, name)) open.push(member)
-      }
-    }
-    Object.freeze(next)
-  }
-  return value
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null
 }

@@ -1,6 +1,14 @@
 /** Validates the arguments of `publish` and `subscribe`. */
 import { type CallOptions, checkNames } from '../call-options.ts'
-import { type Codec, checkCodec, copyOf, type Encoded, type EncodeOptions, encode } from '../codecs/codec.ts'
+import {
+  type Codec,
+  checkCodec,
+  copyOf,
+  type Encoded,
+  type EncodeOptions,
+  encode,
+  encodingOf,
+} from '../codecs/codec.ts'
 import { badOption } from '../protocol/bad-option.ts'
 import {
   channelBytesMax,
@@ -54,7 +62,7 @@ export function checkSubscribeOptions(options: SubscribeOptions): void {
 /** Encodes a message like a value. Throws RINGHOLD_MESSAGE_TOO_LARGE, and otherwise like `encode`. */
 export function encodeMessage(value: unknown, { codec, contentType, events }: EncodeOptions): Encoded {
   try {
-    const encoded = encode(value, { codec, contentType, limits, events })
+    const encoded = encode(value, { ...encodingOf(codec), contentType, limits, events })
     // A message can wait or be sent again, and the caller may reuse its buffer meanwhile.
     return value instanceof Uint8Array ? { ...encoded, value: copyOf(value) } : encoded
   } catch (error) {

@@ -26,7 +26,8 @@ export type StoredForm = Encoded & { readonly key: string }
 
 const advice = {
   read: 'It counts as a miss. That is expected after the schema has changed.',
-  write: 'Nothing was stored. The schema sees the value as it is read back, so without a codec a Date is a string.',
+  write:
+    'Nothing was stored. The schema sees the value as it is read back, so without the typedJson codec a Date is a string.',
 }
 
 export class Validator {

@@ -116,7 +116,12 @@ const rows: readonly Row[] = [
   [`POST ${key}-typed/operations`, 412, {}, { type: 'memberSet.add', members: ['a'], ifPresent: true }],
   [`POST ${key}-typed/operations`, 413, {}, { type: 'memberSet.add', members: ['a'.repeat(2 ** 20)] }],
   [`POST ${key}-typed/operations`, 503, { 'min-copies': '3' }, { type: 'memberSet.add', members: ['a'] }],
-  [`POST ${key}-typed/operations?ack=none`, 202, { ttl: '5', 'ttl-ms': '60000' }, { type: 'memberSet.add', members: ['b'] }],
+  [
+    `POST ${key}-typed/operations?ack=none`,
+    202,
+    { ttl: '5', 'ttl-ms': '60000' },
+    { type: 'memberSet.add', members: ['b'] },
+  ],
   [`POST ${key}/operations`, 409, {}, { type: 'hash.getAll' }],
   [`POST ${key}-limit/limit`, 200, { 'min-copies': '1' }, policy],
   [`POST ${key}-unconfirmed/limit?ack=none`, 202, {}, policy],
