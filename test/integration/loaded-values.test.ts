@@ -119,6 +119,34 @@ test('plain reads, and updates that keep a lock, see the ID of its holder', asyn
   await t.rejects(client.withLock('job', job, { ttlMs }), { code: 'RINGHOLD_LOCK_LOST' })
 })
 
+test("a load treats another codec's value as a miss, and returns every value that it can decode", async (t) => {
+  const { client } = await stage(t)
+  const codecs = ['one', 'other'].map((name) => ({
+    contentType: `application/x-${name}`,
+    encode: (value: unknown) => name + JSON.stringify(value),
+    decode: (bytes: Uint8Array) => JSON.parse(Buffer.from(bytes).toString().slice(name.length)),
+  }))
+  const handles = [undefined, msgpack, ...codecs].flatMap((codec) =>
+    [undefined, {}].map((nearCache) => client.cache('default', { codec, nearCache })),
+  )
+  const load = () => ({ id: 1 })
+  for (const writer of handles)
+    for (const reader of handles) {
+      await writer.set('row', load(), { ttlMs, staleMs: 1 })
+      const stored = await reader.getOrSet('row', load)
+      await writer.delete('row')
+      const joined = await Promise.all([writer, reader].map((cache) => cache.getOrSet('row', load)))
+      t.strictSame([stored, ...joined], [load(), load(), load()])
+    }
+  const hits = ['text/html', 'application/ld+json', 'application/octet-stream', 'image/png; v=1']
+  for (const contentType of [...hits, 'image/png', 'application/cbor']) {
+    await client.set('typed', Buffer.from('1'), { contentType })
+    t.equal((await client.getOrSet('typed', () => 'loaded')) !== 'loaded', hits.includes(contentType), contentType)
+  }
+  await client.hash('hash', 'string').set({ a: 'b' })
+  t.strictSame(await client.getOrSet<unknown>('hash', load), { a: 'b' })
+})
+
 test('wrap passes on `this`', async (t) => {
   const { client } = await stage(t)
   function nameOf(this: { table: string }, id: number): string {
