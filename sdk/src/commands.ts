@@ -112,8 +112,11 @@ export interface CountOptions extends WriteOptions {
 
 /** The options of `touch` and `getAndTouch`. */
 export interface TouchOptions extends WriteOptions {
-  /** The new TTL in milliseconds, counted from now. Default: `ttlMs` of the cache, or no expiry. */
-  readonly ttlMs?: number | undefined
+  /**
+   * The new TTL in milliseconds, counted from now. It is required unless the cache handle has `ttlMs`. With null, the
+   * nodes' default TTL applies, and without one the expiry is removed.
+   */
+  readonly ttlMs?: number | null | undefined
   /**
    * Changes the entry only if it has this version, or one of these. Otherwise `touch` returns false, and `getAndTouch`
    * returns undefined.
@@ -286,12 +289,18 @@ export function touchCommand<Type extends TouchCommand['type']>(
 ): WithMinCopies<TouchCommand> & { readonly type: Type } {
   const { cache, limits } = target
   const { ttlMs = target.ttlMs } = options
-  if (options.ttlMs !== undefined) checkTtlMs(options.ttlMs, Date.now)
+  if (ttlMs === undefined) {
+    throw new RingholdError('RINGHOLD_BAD_OPTION', {
+      detail: 'a touch needs `ttlMs`, on the call or on the cache handle',
+      advice: "Pass the new TTL, or `ttlMs: null` to apply the nodes' default TTL or else remove the expiry.",
+    })
+  }
+  if (options.ttlMs !== undefined && ttlMs !== null) checkTtlMs(ttlMs, Date.now)
   return {
     type,
     cache,
     key: storedKeyOf(key, limits),
-    ttlMs,
+    ttlMs: ttlMs ?? undefined,
     condition: conditionOf(options),
     ack: ackOf(options),
     ...copiesCheckOf(options),
@@ -358,7 +367,7 @@ function integerOf(value: unknown, what: string): bigint {
   throw badOption(`${what} must be a signed 64-bit integer (use a BigInt above 2^53), not ${String(value)}`)
 }
 
-export function minCopiesOf({ minCopies, ack }: SetOptions): number | undefined {
+export function minCopiesOf({ minCopies, ack }: DeleteOptions): number | undefined {
   if (minCopies === undefined) return undefined
   if (!Number.isInteger(minCopies) || minCopies < 1 || minCopies > copiesMax) {
     throw badOption(`\`minCopies\` must be an integer from 1 to ${copiesMax}`)
@@ -367,7 +376,7 @@ export function minCopiesOf({ minCopies, ack }: SetOptions): number | undefined 
   return minCopies
 }
 
-function conditionOf({ ifAbsent, ifPresent, ifVersion }: SetOptions): Condition | undefined {
+function conditionOf({ ifAbsent, ifPresent, ifVersion }: ImportOptions): Condition | undefined {
   // Most writes have no condition, so avoid allocating the array.
   if (!ifAbsent && !ifPresent && ifVersion === undefined) return undefined
   const conditions: Condition[] = []

@@ -145,14 +145,14 @@ test('take, touch and getAndTouch honour their conditions', async (t) => {
   await client.set('k', 'v')
   const version = await versionOf('k')
   for (const condition of [{ ifVersion: version - 1 }, { ifAbsent: true }]) {
-    const options = condition as { ifVersion: number }
+    const options = { ...condition, ttlMs: null } as object
     const results = [client.take('k', options), client.touch('k', options), client.getAndTouch('k', options)]
     t.strictSame(await Promise.all(results), [undefined, false, undefined])
   }
   t.equal(await versionOf('k'), version)
   t.equal(await client.take('absent', { ifPresent: true } as object), undefined)
-  t.equal(await client.touch('k', { ifVersion: [1, version] }), true)
-  t.equal(await client.getAndTouch('k', { ifVersion: await versionOf('k') }), 'v')
+  t.equal(await client.touch('k', { ttlMs: null, ifVersion: [1, version] }), true)
+  t.equal(await client.getAndTouch('k', { ttlMs: null, ifVersion: await versionOf('k') }), 'v')
   t.equal(await client.take('k', { ifVersion: await versionOf('k') }), 'v')
   t.equal(await client.has('k'), false)
 })
@@ -198,19 +198,25 @@ test('an option that is undefined counts as not given, even where the method doe
 test('deletes, touches and increments honour a minimum number of copies', async (t) => {
   const tooFew = { code: 'RINGHOLD_TOO_FEW_COPIES' }
   await client.setMany(['a', 'b', 'c', 'd'].map((key) => [key, 1]))
-  await t.rejects(client.touch('a', { minCopies: 3 }), tooFew)
+  await t.rejects(client.touch('a', { ttlMs: null, minCopies: 3 }), tooFew)
   await t.rejects(client.delete('a', { minCopies: 3 }), tooFew)
   await t.rejects(client.deleteMany(['b'], { minCopies: 3 }), { code: 'RINGHOLD_PARTIAL' })
-  t.strictSame([await client.touch('c', { minCopies: 2 }), await client.delete('c', { minCopies: 2 })], [true, true])
+  t.strictSame(
+    [await client.touch('c', { ttlMs: null, minCopies: 2 }), await client.delete('c', { minCopies: 2 })],
+    [true, true],
+  )
   await client.setMany(['e', 'f'].map((key) => [key, key]))
-  await t.rejects(client.getAndTouch('e', { minCopies: 3 }), { ...tooFew, facts: { copies: 2 } })
+  await t.rejects(client.getAndTouch('e', { ttlMs: null, minCopies: 3 }), { ...tooFew, facts: { copies: 2 } })
   await t.rejects(client.take('e', { minCopies: 3 }), { ...tooFew, facts: { copies: 2 } })
   t.equal(
     await client.take('e', { minCopies: 3 }),
     undefined,
     'the take has deleted the key, and a miss needs no copies',
   )
-  t.strictSame([await client.getAndTouch('f', { minCopies: 2 }), await client.take('f', { minCopies: 2 })], ['f', 'f'])
+  t.strictSame(
+    [await client.getAndTouch('f', { ttlMs: null, minCopies: 2 }), await client.take('f', { minCopies: 2 })],
+    ['f', 'f'],
+  )
   const [key, headers] = [`${urls[0]}/v1/caches/default/keys/d`, { 'min-copies': '3' }]
   t.match((await request(`${key}/increment`, { headers })).body, tooFew)
   t.match((await request(key, { method: 'PATCH', headers, json: { ttlMs: null } })).body, tooFew)

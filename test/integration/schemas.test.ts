@@ -67,7 +67,7 @@ for (const [name, options] of Object.entries(variants)) {
         for await (const [, value] of prices.entries({ prefix: key })) return value
         return undefined
       },
-      getAndTouch: (key) => prices.getAndTouch(key),
+      getAndTouch: (key) => prices.getAndTouch(key, { ttlMs: null }),
       take: (key) => prices.take(key),
     }
     for (const [method, read] of Object.entries(reads)) {

@@ -167,7 +167,7 @@ test('stale periods', async (t) => {
     'update to a long content type': [update({ contentType: `text/${'x'.repeat(245)}` }), ['6 2+0', '1', '1']],
     touch: [(key) => cache.touch(key, longer), ifFresh('5 3+10')],
     'shorter touch': [(key) => cache.touch(key, { ttlMs: hourMs }), ifFresh('5 1+0')],
-    'touch without a TTL': [(key) => cache.touch(key), ifFresh('5')],
+    'touch without a TTL': [(key) => cache.touch(key, { ttlMs: null }), ifFresh('5')],
     getAndTouch: [(key) => cache.getAndTouch(key, longer), ifFresh('5 3+10')],
     'touches in a key batch': [
       async (key) => {

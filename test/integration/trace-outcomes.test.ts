@@ -24,8 +24,12 @@ test('traces and stats tell hits, misses, near hits and stale values apart', asy
   await using cache = await Ringhold.connect({ nodes, timeoutMs: patienceMs })
   const traceOf = tracer(t)
   t.equal(await traceOf(cache.set('a', false)), '')
+  const touch: object = { ttlMs: null }
   for (const method of ['get', 'getEntry', 'getBytes', 'lookup', 'has', 'getAndTouch'] as const)
-    t.strictSame([await traceOf(cache[method]('a')), await traceOf(cache[method]('b'))], ['hit 1/0', 'miss 0/1'])
+    t.strictSame(
+      [await traceOf(cache[method]('a', touch)), await traceOf(cache[method]('b', touch))],
+      ['hit 1/0', 'miss 0/1'],
+    )
   t.equal(await traceOf(cache.getMany(['a', 'b', 'c'])), 'miss 1/2')
   const contentType = 'application/json; stale-ms=7200000'
   await cache.importEntry('old', { value: Buffer.from('1'), contentType, expiresAt: Date.now() + 3_600_000 })

@@ -1,6 +1,6 @@
 /** `ringhold touch` changes a key's TTL. */
-import { checkCacheName, checkKey, checkTtlMs, ttlMsMax } from '@ringhold/sdk/internal/protocol'
-import type { Command } from 'commander'
+import { checkCacheName, checkKey, checkTtlMs, RingholdError, ttlMsMax } from '@ringhold/sdk/internal/protocol'
+import { type Command, Option } from 'commander'
 import { DurationOption, examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { warnIfStale } from '../fleet/stale-entries.ts'
@@ -11,6 +11,7 @@ import { notFoundReport } from '../output/report.ts'
 interface TouchOptions {
   readonly cache: string
   readonly ttlMs?: number
+  readonly defaultTtl?: boolean
 }
 
 export function addTouch(program: Command, shell: Shell): void {
@@ -18,12 +19,18 @@ export function addTouch(program: Command, shell: Shell): void {
     .command('touch')
     .summary("change a key's TTL")
     .description(
-      "Sets a new TTL on a key, counted from now. Without --ttl or --ttl-ms, it applies the cache's default TTL, or removes the expiry if there is none. Exits with code 3 if the key does not exist.",
+      'Sets a new TTL on a key, counted from now. It needs --ttl, --ttl-ms or --default-ttl. Exits with code 3 if the key does not exist.',
     )
     .argument('<key>')
     .option('--cache <name>', 'cache name', 'default')
-    .option('--ttl-ms <ms>', "TTL in milliseconds (default: the cache's default TTL, or no expiry)", Number)
+    .option('--ttl-ms <ms>', 'TTL in milliseconds', Number)
     .addOption(new DurationOption('ttl', { maxMs: ttlMsMax }))
+    .addOption(
+      new Option('--default-ttl', "apply the cache's default TTL, or remove the expiry if there is none").conflicts([
+        'ttl',
+        'ttlMs',
+      ]),
+    )
     .addHelpText('before', examples('ringhold touch session:6e1c --ttl 60s'))
     .action((key: string, options: TouchOptions, command: Command) =>
       shell.run(command, (context) => touch(context, { key, ...options })),
@@ -31,11 +38,17 @@ export function addTouch(program: Command, shell: Shell): void {
 }
 
 export async function touch(context: Context, request: TouchOptions & { key: string }): Promise<Report> {
-  const { key, cache, ttlMs } = request
+  const { key, cache, ttlMs, defaultTtl } = request
   checkKey(key)
   checkCacheName(cache)
   if (ttlMs !== undefined) checkTtlMs(ttlMs, Date.now)
-  const touched = await withCache(context, cache, (target) => target.touch(key, { ttlMs }))
+  else if (!defaultTtl) {
+    throw new RingholdError('RINGHOLD_BAD_OPTION', {
+      detail: 'the new TTL is missing',
+      advice: "Add --ttl, or --default-ttl to apply the cache's default TTL or else remove the expiry.",
+    })
+  }
+  const touched = await withCache(context, cache, (target) => target.touch(key, { ttlMs: ttlMs ?? null }))
   const document = { cache, key, touched, ttlMs }
   if (!touched) {
     await warnIfStale(context, cache, key)

@@ -20,7 +20,7 @@ test('operators see and delete stale values and cached misses', async (t) => {
   await cache.markStale('b:de')
 
   await t.test('without the flag, only stderr mentions them', async (t) => {
-    for (const command of ['get', 'ttl', 'touch']) {
+    for (const command of ['get', 'ttl', 'touch --default-ttl']) {
       t.match(await run(`${command} b:de`), { code: 3, stdout: /^$/, stderr: /holds a stale value/ })
       t.match(await run(`${command} c:de`), { code: 3, stdout: /^$/, stderr: /holds a cached miss/ })
     }

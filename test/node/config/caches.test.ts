@@ -23,7 +23,7 @@ test('per-cache settings apply to writes from clients', { timeout: patienceMs },
   t.ok((await ttlMs('own')) > 60_000, 'an explicit TTL overrides the default')
   await pages.increment('count')
   t.ok((await ttlMs('count')) <= 60_000)
-  await pages.touch('own')
+  await pages.touch('own', { ttlMs: null })
   t.ok((await ttlMs('own')) <= 60_000)
   t.equal(await client.getOrSet('elsewhere', () => 1), 1)
   t.equal((await client.getEntry('elsewhere'))?.ttlMs, undefined, 'other caches are unaffected')

@@ -76,7 +76,7 @@ test('while an invalidation waits', async (t) => {
         await failInvalidation(client)
         const calls = Promise.all([
           cache.increment('a').then(({ value }) => value),
-          cache.getAndTouch('b'),
+          cache.getAndTouch('b', { ttlMs: null }),
           cache.set('c', 1, { ifAbsent: true }).then(({ stored }) => stored),
           cache.update<number>('d', (value = 0) => value + 1),
           cache.hash('e').get('old'),
