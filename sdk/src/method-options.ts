@@ -5,6 +5,7 @@
 import { noOptions, sharedNames, stalePeriodNames as stalePeriods } from './call-options.ts'
 import type { Events } from './events.ts'
 import { badOption } from './protocol/bad-option.ts'
+import { RingholdError } from './protocol/index.ts'
 
 const call = ['timeoutMs', 'signal', 'failOpen']
 const conditions = ['ifAbsent', 'ifPresent', 'ifVersion']
@@ -74,10 +75,10 @@ export function checkOptions(
   for (const name in options) {
     if (own.has(name)) {
       if (name === 'ifVersion' && isUnconditional(options) && isUnconditional({ ...inherited }))
-        warn(
-          name,
-          `\`${method}\` got \`ifVersion: undefined\`, which is no condition. After a miss, pass \`ifAbsent: true\`, or use \`update\`.`,
-        )
+        throw new RingholdError('RINGHOLD_BAD_OPTION', {
+          detail: `\`${method}\` got \`ifVersion: undefined\`, which would not protect another client's value`,
+          advice: 'After a miss, pass `ifAbsent: true`, or use `update`. For no condition, leave `ifVersion` out.',
+        })
     } else if (!sharedNames.has(name))
       throw badOption(`unknown option \`${name}\` for \`${method}\`; valid options are ${[...own].join(', ')}`)
     else if ((options[name] === undefined || options[name] === false) && !(method === 'clear' && name === 'tags'))

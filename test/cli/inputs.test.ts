@@ -77,14 +77,16 @@ test('input that is ignored or probably misread gets a warning, and keeps its ex
     ['set user:1 x --tag a,b', /"a,b" is one tag/],
     ['set user:1 x --ttl 1h --ttl-ms 600000', /--ttl or --ttl-ms was given 2 times/],
     ['clear --cache a --cache b', /--cache was given 2 times/],
-    ...['clear', 'clear --json', 'keys', 'count', 'dump'].map((name): [string, RegExp] => [
+    ...['keys', 'count', 'dump'].map((name): [string, RegExp] => [
       `${name} --prefix user:*`,
       /not a pattern; did you mean "user:"/,
     ]),
+    ['clear --prefix user:?', /not a pattern/],
     ['clear --prefix rule:*'],
   ]
   for (const [command, warning = /^(?!.*warning)/s] of rows)
     t.match(await called(command.split(' '), env), { code: 0, stderr: warning }, command)
+  t.match(await called(['clear', '--prefix', 'user:*'], env), { code: 2, stderr: /did you mean "user:"/ })
   const unusable = { ...env, RINGHOLD_TLS_CERT: 'absent.pem', RINGHOLD_TLS_KEY: 'absent.pem' }
   t.match(await called(['keys'], unusable), { code: 0, stdout: /^user:1\n$/, stderr: /certificate is ignored/ })
 

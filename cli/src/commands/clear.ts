@@ -1,6 +1,6 @@
 /** `ringhold clear` deletes all keys in a cache, or all keys with a prefix. */
 import type { KeysOptions } from '@ringhold/sdk'
-import { checkCacheName } from '@ringhold/sdk/internal/protocol'
+import { checkCacheName, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
@@ -45,6 +45,8 @@ export async function clearCache(context: Context, { cache, ...selection }: Sele
         timeoutMs: Math.min(timeoutMs ?? emptyCheckMs, emptyCheckMs),
       })) === false
     const isUnmatched = warning !== undefined && (await hasKeys(prefix, { includeStale: true })) === false
+    if (isUnmatched && prefix?.endsWith('*'))
+      throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: warning, advice: 'Leave out the "*".' })
     await target.clear({ ...selection, timeoutMs })
     return { wasEmpty, isUnmatched, keptGroups: prefix !== undefined && (await hasKeys(groupPrefix)) }
   })
