@@ -40,7 +40,12 @@ async function ringhold(ports, nearCache) {
   const client = await Ringhold.connect({ nodes, timeoutMs, connectTimeoutMs: timeoutMs, nearCache })
   const through = (cache) => ({
     read: (key, load) => cache.getOrSet(key, () => load(key), { ttlMs }),
-    readMany: (keys, load) => cache.getOrSetMany(keys, (missing) => Promise.all(missing.map(load)), { ttlMs }),
+    readMany: (keys, load) =>
+      cache.getOrSetMany(
+        keys,
+        async (missing) => new Map(await Promise.all(missing.map(async (key) => [key, await load(key)]))),
+        { ttlMs },
+      ),
     invalidate: (key) => cache.delete(key),
   })
   return { ...through(client), remote: () => through(client.cache('remote')) }

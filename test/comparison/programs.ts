@@ -1,6 +1,8 @@
 /** The programs of the comparison. They use only the public API, and together call every method of it. */
+
 import { promisify } from 'node:util'
 import type { Cache, Ringhold } from '@ringhold/sdk'
+import { keyed } from '#support/keyed.js'
 import { type Client, type Program, patient, type Workload } from './workload.ts'
 
 /** The programs that the simulator can run. */
@@ -38,7 +40,7 @@ async function webPage(work: Workload, first: Client): Promise<void> {
     return Promise.all([
       work.call(`${where}settings`, () => (index % 2 ? server.get(`settings:${draw(4)}`) : server.getMany(settings))),
       work.call(`${where}product`, () => server.getOrSet(`product:${id}`, product, { ttlMs, tags: [`product:${id}`] })),
-      work.call(`${where}reviews`, () => server.getOrSetMany(keysOf(`reviews:${id}`, 3), reviews, { ttlMs })),
+      work.call(`${where}reviews`, () => server.getOrSetMany(keysOf(`reviews:${id}`, 3), keyed(reviews), { ttlMs })),
     ])
   })
   work.every(250, (index) => {
@@ -117,7 +119,7 @@ async function catalog(work: Workload, editor: Client): Promise<void> {
     return Promise.all([
       work.call('slow reload', () => server.getOrSet('report', () => work.load('slow reload', 4_500, 1), stale)),
       work.call('failing source', () => server.getOrSet('rates', fail, fallback)),
-      work.call('overlapping rows', () => server.getOrSetMany(rows, loadRows, { tags: ['rows'] }), 400),
+      work.call('overlapping rows', () => server.getOrSetMany(rows, keyed(loadRows), { tags: ['rows'] }), 400),
     ])
   })
   work.every(1_000, async (index) => {
@@ -259,7 +261,12 @@ async function bulkJob(work: Workload, client: Client): Promise<void> {
   })
   work.every(4_000, async (index) => {
     const keys = keysOf(`loaded-${index}`, index === 0 ? 400 : 25)
-    await work.call('getOrSetMany', () => client.getOrSetMany(keys, (missing) => work.load('rows', 20, missing)))
+    await work.call('getOrSetMany', () =>
+      client.getOrSetMany(
+        keys,
+        keyed((missing) => work.load('rows', 20, missing)),
+      ),
+    )
     await work.call('large value', () => client.set('export', textOf(500_000)))
     await work.call('large value', () => client.has('export'))
   })

@@ -45,7 +45,7 @@ export const everyMethod: Readonly<Record<string, MethodCase>> = {
   setMany: method((c, k, o) => c.setMany([[k, 1]], o), [stored], [unstored]),
   deleteMany: method((c, k, o) => c.deleteMany([k, `${k}2`], o), 0),
   getOrSet: method((c, k) => c.getOrSet(k, () => 7), 7),
-  getOrSetMany: method((c, k) => c.getOrSetMany([k, `${k}2`], () => [7, 8]), [7, 8]),
+  getOrSetMany: method((c, k) => c.getOrSetMany([k, `${k}2`], () => ({ [k]: 7, [`${k}2`]: 8 })), [7, 8]),
   wrap: method((c, k) => c.wrap(() => 7, { key: () => k })(), 7),
   refresh: method(
     (c, k, { timeoutMs, failOpen }) =>

@@ -1,7 +1,9 @@
 /** An application process for get-or-set.test.ts. It reports each load and its callers' results to the parent. */
+
 import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { type LoadOptions, Ringhold } from '@ringhold/sdk'
+import { keyed } from '#support/keyed.js'
 
 /** The parent's instruction to call `getOrSet` concurrently for one key. */
 export interface Order {
@@ -39,7 +41,7 @@ process.on('message', async ({ key, keys, callers, loadMs, isHeld, options }: Or
       ? [await cache.getOrSet(key, () => load(key), call)]
       : cache.getOrSetMany(
           keys,
-          (missing) => Promise.all(missing.map(async (key) => `${key} ${await load(key)}`)),
+          keyed((missing) => Promise.all(missing.map(async (key) => `${key} ${await load(key)}`))),
           call,
         )
   const values = (await Promise.all(Array.from({ length: callers }, get))).flat()

@@ -1,6 +1,6 @@
 /** Tests how `getOrSetMany` matches values to keys, and which callers a failed load affects. */
 
-import type { Cache } from '#sdk/index.js'
+import type { Cache, LoadedValues } from '#sdk/index.js'
 import { patienceMs, until } from '#support/until.js'
 import { test } from '#tap'
 import { Ringhold, streamOnly } from './client.ts'
@@ -11,28 +11,21 @@ const rowsOf = (keys: readonly string[]) => keys.map((key) => `row ${key}`)
 const drain = (keys: string[]) => [...keys.splice(0, 2), ...keys.splice(0, 2)]
 const never = () => new Promise<never>(() => {})
 
-const loaders: Record<string, [calls: number, load: (keys: string[]) => string[] | Map<string | number, string>]> = {
-  'sorts and answers in the new order': [2, (keys) => rowsOf(keys.sort())],
-  'sorts and answers in the old order': [2, (keys) => [rowsOf(keys), keys.sort()][0] as string[]],
-  'sorts and then removes its keys': [2, (keys) => rowsOf(drain(keys.sort()))],
-  'removes its keys': [1, (keys) => rowsOf(drain(keys))],
-  'sorts and returns a Map': [1, (keys) => new Map(keys.sort().map((key) => [key, `row ${key}`]))],
-  'returns a Map by number': [1, (keys) => new Map(keys.map((key) => [Number(key), `row ${key}`]))],
-  'returns a Map with extra keys': [
-    1,
-    (keys) =>
-      new Map<string | number, string>([...keys.map((key) => [key, `row ${key}`] as const), [9, 'x'], [1, 'y']]),
-  ],
+const loaders: Record<string, (keys: string[]) => LoadedValues<string>> = {
+  'sorts its keys': (keys) => new Map(keys.sort().map((key) => [key, `row ${key}`])),
+  'removes its keys': (keys) => Object.fromEntries(drain(keys).map((key) => [key, `row ${key}`])),
+  'returns a Map by number': (keys) => new Map(keys.map((key) => [Number(key), `row ${key}`])),
+  'returns a Map with extra keys': (keys) =>
+    new Map<string | number, string>([...keys.map((key) => [key, `row ${key}`] as const), [9, 'x'], [1, 'y']]),
 }
 
 test('batch loads', async (t) => {
   const node = await addNode(t, [], 'n1')
   await using client = await Ringhold.connect({ nodes: node.clientUrl, timeoutMs: patienceMs })
-  const warnings = t.capture(process, 'emitWarning')
   let caches = 0
   const newCache = () => client.cache(`cache-${caches++}`)
 
-  for (const [name, [expectedCalls, load]] of Object.entries(loaders)) {
+  for (const [name, load] of Object.entries(loaders)) {
     const cache = newCache()
     let calls = 0
     const values = await cache.getOrSetMany(keys, (missing) => {
@@ -40,24 +33,18 @@ test('batch loads', async (t) => {
       return load(missing)
     })
     const actual = [values, await cache.getMany(keys), calls]
-    t.strictSame(
-      actual,
-      [rowsOf(keys), rowsOf(keys), expectedCalls],
-      `each key gets its row from a loader that ${name}`,
-    )
+    t.strictSame(actual, [rowsOf(keys), rowsOf(keys), 1], `each key gets its row from a loader that ${name}`)
   }
-  t.equal(
-    warnings.args().filter(([text]) => /reordered its keys/.test(String(text))).length,
-    1,
-    'the client warns once',
-  )
 
-  await t.test('a loader that reorders its keys again fails, and nothing is stored', async (t) => {
+  await t.test('an array is refused with the cure, also by the compiler, and nothing is stored', async (t) => {
     const cache = newCache()
-    await t.rejects(
-      cache.getOrSetMany(keys, (missing) => rowsOf(missing.reverse())),
-      { code: 'RINGHOLD_BAD_VALUE' },
-    )
+    const refusal = { code: 'RINGHOLD_BAD_VALUE', message: /not an array.*new Map\(rows\.map/ }
+    // @ts-expect-error
+    await t.rejects(cache.getOrSetMany(keys, rowsOf), refusal)
+    // A database driver often types its rows as `any`.
+    const query = async () => Array.from(keys, (key) => JSON.parse(key))
+    // @ts-expect-error
+    await t.rejects(cache.getOrSetMany<ReturnType<typeof JSON.parse>>(keys, query), refusal)
     t.equal(await cache.count(), 0)
   })
 
@@ -67,7 +54,7 @@ test('batch loads', async (t) => {
   /** Calls that fail for a reason of their own. `gate` resolves when the other callers have joined the load. */
   const failing: Record<string, (cache: Cache, gate: () => Promise<number>) => Promise<unknown>> = {
     'batch throws': (cache, gate) => cache.getOrSetMany(['k', 'bad'], () => gate().then(fail)),
-    'batch has the wrong length': (cache, gate) => cache.getOrSetMany(['k', 'bad'], () => gate().then(() => [1])),
+    'batch returns no Map': (cache, gate) => cache.getOrSetMany(['k', 'bad'], () => gate() as never),
     'shorter timeout passes': (cache, gate) => cache.getOrSet('k', () => gate().then(never), { loadTimeoutMs: 200 }),
     'signal is aborted': (cache, gate) => {
       const abort = new AbortController()
@@ -84,7 +71,7 @@ test('batch loads', async (t) => {
       let others: Promise<unknown[]> | undefined
       let loads = 0
       const gate = async () => {
-        others = Promise.all([cache.getOrSet('k', () => ++loads), cache.getOrSetMany(['k'], () => [++loads])])
+        others = Promise.all([cache.getOrSet('k', () => ++loads), cache.getOrSetMany(['k'], () => ({ k: ++loads }))])
         await cache.get('k')
         return 0
       }

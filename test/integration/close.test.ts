@@ -6,6 +6,7 @@ import { cacheHandler } from '#sdk/adapters/next.js'
 import { fastifyRateLimitStore } from '#sdk/adapters/rate-limit.js'
 import { abandonedAfterMs } from '#sdk/call/whole-calls.js'
 import { Ringhold } from '#sdk/index.js'
+import { keyed } from '#support/keyed.js'
 import { patienceMs, until } from '#support/until.js'
 import { test } from '#tap'
 import { sharedFleet } from './in-process-fleet.ts'
@@ -40,7 +41,15 @@ const calls: Record<
 > = {
   update: [(client) => Promise.all([1, 2].map(() => client.update<number>('a', (n = 0) => later(n + 1)))), 'a', [1, 2]],
   getOrSet: [(client) => client.getOrSet('b', () => later(7)), 'b', 7],
-  getOrSetMany: [(client) => client.getOrSetMany(['c', 'd'], (keys) => later(keys)), 'd', ['c', 'd']],
+  getOrSetMany: [
+    (client) =>
+      client.getOrSetMany(
+        ['c', 'd'],
+        keyed((keys) => later(keys)),
+      ),
+    'd',
+    ['c', 'd'],
+  ],
   wrap: [(client) => client.wrap((id: string) => later(id), { key: (id) => id })('e'), 'e', 'e'],
   setMany: [(client) => client.setMany(keysOf('many:', 1_100).map((key) => [key, 1])), 'many:1099'],
   entries: [(client) => lengthOf(client.entries({ prefix: 'many:' })), undefined, 1_100],
@@ -108,7 +117,7 @@ test('while a client closes, its loaders can make calls, and other code cannot',
     client.getMany(['a']),
     client.update('a', () => 1),
     client.getOrSet('a', () => 1),
-    client.getOrSetMany(['a'], () => [1]),
+    client.getOrSetMany(['a'], () => ({ a: 1 })),
     client.getEntry('a', { node: 'n1' }),
     client.keys().next(),
     client.count(),

@@ -72,7 +72,7 @@ test('every method names its call in an outage and on a closed client, without t
   await check([
     ...calls,
     ['getOrSet shop cart:', (client) => client.getOrSet(key, () => 1)],
-    ['getOrSetMany shop cart:', (client) => client.getOrSetMany([key], () => [1])],
+    ['getOrSetMany shop cart:', (client) => client.getOrSetMany([key], () => ({ [key]: 1 }))],
   ])
 })
 

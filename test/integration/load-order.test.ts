@@ -1,6 +1,8 @@
 /** Tests that `getOrSet` neither returns nor stores invalidated values, with several clients and real nodes. */
+
 import fc from 'fast-check'
 import type { Cache } from '#sdk/index.js'
+import { keyed } from '#support/keyed.js'
 import { until } from '#support/until.js'
 import { test } from '#tap'
 import { sampledRuns } from '../sample.ts'
@@ -83,7 +85,7 @@ async function violationsOf(
     try {
       const rows =
         keys.length > 1
-          ? await cache.getOrSetMany(keys, load, { ...options, tags: (_row, key) => [key] })
+          ? await cache.getOrSetMany(keys, keyed(load), { ...options, tags: (_row, key) => [key] })
           : [
               await cache.getOrSet(key, async () => (await load(keys))[0] as Row, {
                 ...options,

@@ -2,6 +2,7 @@
 
 import { msgpack } from '#sdk/adapters/msgpack.js'
 import { type LoadOptions, Ringhold, type StandardSchema } from '#sdk/index.js'
+import { keyed } from '#support/keyed.js'
 import { patienceMs } from '#support/until.js'
 import { type Test, test } from '#tap'
 import { sharedFleet } from './in-process-fleet.ts'
@@ -34,7 +35,7 @@ test('a result that cannot be stored is returned to all its callers, with one ev
   ]
   for (const [row, options, code] of rows) {
     t.strictSame(await Promise.all([1, 2].map(() => client.getOrSet('row', () => row, options))), [row, row])
-    t.strictSame(await validated.getOrSetMany(['other'], () => [row], options), [row])
+    t.strictSame(await validated.getOrSetMany(['other'], () => ({ other: row }), options), [row])
     t.strictSame(
       [await client.getMany(['row', 'other']), errors.splice(0)],
       [
@@ -49,7 +50,7 @@ test('a result that cannot be stored is returned to all its callers, with one ev
     'the schema still applies',
   )
   await t.rejects(
-    client.getOrSetMany(['row'], () => [Promise.resolve(1)]),
+    client.getOrSetMany(['row'], () => ({ row: Promise.resolve(1) })),
     badValue,
     'a promise is no result',
   )
@@ -61,7 +62,7 @@ test('a result that its codec cannot decode is returned with an event, and not s
   const broken = client.cache('default', { codec })
   const row = { id: 1 }
   t.strictSame(await broken.getOrSet('row', () => row), row)
-  t.strictSame(await client.cache('default', { codec, schema }).getOrSetMany(['row'], () => [row]), [row])
+  t.strictSame(await client.cache('default', { codec, schema }).getOrSetMany(['row'], () => ({ row: row })), [row])
   t.strictSame([await client.has('row'), errors], [false, [badValue.code, badValue.code]])
   const caches = [client.cache('default', { codec: msgpack }), broken]
   t.strictSame(await Promise.all(caches.map((cache) => cache.getOrSet('row', () => row))), [row, row], 'a shared load')
@@ -76,7 +77,7 @@ test('with missingTtlMs, null means "not found" under a schema', async (t) => {
   )
   t.equal(await rows.getOrSet('7', () => null, { missingTtlMs: ttlMs }), null)
   const load = (keys: string[]) => keys.map((key) => ({ id: Number(key) }))
-  t.strictSame(await rows.getOrSetMany(['7', '8'], load, { missingTtlMs: ttlMs }), [null, { id: 8 }])
+  t.strictSame(await rows.getOrSetMany(['7', '8'], keyed(load), { missingTtlMs: ttlMs }), [null, { id: 8 }])
   t.strictSame([await rows.get('7'), errors], [undefined, []])
 })
 
@@ -97,7 +98,7 @@ test('no load returns a lock as data, and no load or update overwrites it', asyn
   const job = async () => [
     await client.getOrSet('row', () => ({ id: 1 })),
     await client.getOrSet('row', () => undefined),
-    await client.cache('default', { schema, nearCache: {} }).getOrSetMany(['row'], () => [{ id: 2 }]),
+    await client.cache('default', { schema, nearCache: {} }).getOrSetMany(['row'], () => ({ row: { id: 2 } })),
     await client.update('row', () => 1).catch(({ code }) => code),
     await client.has('row'),
   ]

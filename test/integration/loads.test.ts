@@ -1,6 +1,7 @@
 /** Tests the parts of `getOrSet` and `getOrSetMany` that depend on the load records of real nodes. */
 
 import type { Cache, RingholdError } from '#sdk/index.js'
+import { keyed } from '#support/keyed.js'
 import { until } from '#support/until.js'
 import { test } from '#tap'
 import { Ringhold } from './client.ts'
@@ -90,7 +91,14 @@ test('loads on a real fleet', async (t) => {
     await own.getOrSet('user:missing', () => undefined, { missingTtlMs: 60_000 })
     await until(async () => !(await own.has('user:stale')), 'the value is stale')
     await other.clear({ prefix: 'user:' })
-    t.strictSame(await own.getOrSetMany(['user:stale', 'user:missing'], () => ['new', 'new'], stale), ['new', 'new'])
+    t.strictSame(
+      await own.getOrSetMany(
+        ['user:stale', 'user:missing'],
+        () => ({ 'user:stale': 'new', 'user:missing': 'new' }),
+        stale,
+      ),
+      ['new', 'new'],
+    )
   })
 
   await t.test('a stale value is deleted when the source no longer has it', async (t) => {
@@ -115,7 +123,10 @@ test('loads on a real fleet', async (t) => {
     const entry = await own.getEntry('member:7')
     t.strictSame([Math.ceil((entry?.ttlMs ?? 0) / 1_000_000), entry?.tags], [10, ['member:7', 'team:3']])
     await own.invalidateTag('member:0')
-    t.strictSame(await own.getOrSetMany(['member:0'], () => [5], { tags: (value, key) => [`${key}=${value}`] }), [5])
+    t.strictSame(
+      await own.getOrSetMany(['member:0'], () => ({ 'member:0': 5 }), { tags: (value, key) => [`${key}=${value}`] }),
+      [5],
+    )
     t.strictSame((await own.getEntry('member:0'))?.tags, ['member:0=5'])
   })
 
@@ -130,7 +141,12 @@ test('loads on a real fleet', async (t) => {
     ]
     await until(async () => !(await near.has('b')), 'the value is stale')
     values.push(await near.getOrSet('b', () => Promise.reject(new Error('down')), stale))
-    values.push(...(await near.getOrSetMany(['a', 'c'], (keys) => keys.map(load))))
+    values.push(
+      ...(await near.getOrSetMany(
+        ['a', 'c'],
+        keyed((keys) => keys.map(load)),
+      )),
+    )
     t.strictSame(
       values.map(({ list }) => Object.isFrozen(list)),
       new Array(6).fill(true),
@@ -140,10 +156,13 @@ test('loads on a real fleet', async (t) => {
 
   await t.test('a batch loads its free keys at once, and later those that another client fails to load', async (t) => {
     const held = gatedLoader<string[]>()
-    const first = other.getOrSetMany(['m2', 'm3'], held.load).catch(() => {})
+    const first = other.getOrSetMany(['m2', 'm3'], keyed(held.load)).catch(() => {})
     await held.started()
     const batches: string[][] = []
-    const second = own.getOrSetMany(['m1', 'm2', 'm3', 'm4'], (keys) => batches[batches.push(keys) - 1] as string[])
+    const second = own.getOrSetMany(
+      ['m1', 'm2', 'm3', 'm4'],
+      keyed((keys) => batches[batches.push(keys) - 1] as string[]),
+    )
     await until(() => own.has('m4'), 'the free keys are stored')
     held.finish(Promise.reject(new Error('down')))
     t.strictSame(await second, ['m1', 'm2', 'm3', 'm4'])
@@ -161,7 +180,10 @@ test('loads on a real fleet', async (t) => {
     await using small = await Ringhold.connect({ nodes: urls, timeoutMs: 30_000, inFlightMax: 50 })
     const keys = Array.from({ length: 1_200 }, (_, at) => `large-${at}`)
     const sizes: number[] = []
-    await small.getOrSetMany(keys, (missing) => missing.map(() => sizes.push(missing.length)))
+    await small.getOrSetMany(
+      keys,
+      keyed((missing) => missing.map(() => sizes.push(missing.length))),
+    )
     t.strictSame([sizes.length, sizes[0], await own.count({ prefix: 'large-' })], [1_200, 1_200, 1_200])
   })
 
@@ -176,7 +198,7 @@ test('loads on a real fleet', async (t) => {
       await until(() => added.replication.tokens.held > 0 && added.replication.tokens.claiming === 0, 'the claims end')
       return keys
     }
-    t.strictSame(await own.getOrSetMany(keys, load, { loadTimeoutMs: 120_000 }), keys)
+    t.strictSame(await own.getOrSetMany(keys, keyed(load), { loadTimeoutMs: 120_000 }), keys)
     await until(() => errors.some(({ code }) => code === 'RINGHOLD_LOAD_NOT_STORED'), 'the error event')
     const stored = await own.count({ prefix: 'moved-' })
     t.ok(stored > 0 && stored < keys.length, `${stored} values are stored`)

@@ -1,4 +1,5 @@
 /** Tests caches with a schema on real nodes. packages/adapters/schemas.test.js uses zod, valibot and ArkType. */
+
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Ringhold, RingholdError, type RingholdOptions, type StandardSchema } from '#sdk/index.js'
 import { freePorts } from '#support/free-ports.js'
@@ -87,7 +88,7 @@ for (const [name, options] of Object.entries(variants)) {
       setMany: (key, value) => prices.setMany([[key, value]]).then(() => prices.get(key)),
       update: (key, value) => prices.update(key, (current) => (current === undefined ? value : undefined)),
       getOrSet: (key, value) => prices.getOrSet(key, () => value),
-      getOrSetMany: async (key, value) => (await prices.getOrSetMany([key], () => [value]))[0],
+      getOrSetMany: async (key, value) => (await prices.getOrSetMany([key], () => ({ [key]: value })))[0],
       wrap: (key, value) => prices.wrap(() => value, { key: () => key })(),
     }
     for (const [key, write] of Object.entries(writes)) {
@@ -111,7 +112,7 @@ test('a stale value is served only if it is valid, and also if the loader return
   const raw = await clientOf(t)
   const prices = raw.cache('default', { schema: priceSchema() })
   const stale = { ttlMs: 1, staleIfErrorMs: 10 * patienceMs }
-  await raw.getOrSetMany<unknown>(['good', 'old'], () => [{ cents: 100 }, old], stale)
+  await raw.getOrSetMany<unknown>(['good', 'old'], () => ({ good: { cents: 100 }, old }), stale)
   await until(async () => !(await raw.has('good')) && !(await raw.has('old')), 'the values are stale')
   t.strictSame(await prices.getOrSet('good', () => invalid, stale), { euros: 1 })
   await t.rejects(
@@ -177,7 +178,10 @@ test('calls on a key stay in order while a write waits for its schema, and other
     raw.setMany([['batch', 'later']]),
     prices.update('updated', (price) => ({ cents: 300 * Number(price?.euros) })),
   ])
-  const reads = Promise.all([raw.get('read'), raw.getOrSetMany(['loaded', 'read'], () => ['loaded', 'loaded'])])
+  const reads = Promise.all([
+    raw.get('read'),
+    raw.getOrSetMany(['loaded', 'read'], () => ({ loaded: 'loaded', read: 'loaded' })),
+  ])
   await prices.set('other', { cents: 1 })
   open()
   await calls
@@ -235,7 +239,7 @@ test('a batch stores its values if its client clears the cache between the reads
   await raw.set('hit', { cents: 100 })
   let cleared: Promise<void> | undefined
   const prices = raw.cache('default', { schema: priceSchema(() => (cleared ??= raw.clear())) })
-  await prices.getOrSetMany(['hit', 'missing'], () => [{ cents: 200 }])
+  await prices.getOrSetMany(['hit', 'missing'], () => ({ missing: { cents: 200 } }))
   t.strictSame(await raw.get('missing'), { cents: 200 })
 })
 

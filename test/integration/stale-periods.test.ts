@@ -201,7 +201,10 @@ test('stale periods', async (t) => {
     keys: [async (prefix) => (await cache.keys({ prefix }).next()).value, unchanged],
     entries: [async (prefix) => (await cache.entries({ prefix }).next()).value, unchanged],
     getOrSet: [async (key) => (await cache.getOrSet<number>(key, () => 7)) === 5, [fresh, '7', missing]],
-    getOrSetMany: [async (key) => (await cache.getOrSetMany<number>([key], () => [7]))[0] === 5, [fresh, '7', missing]],
+    getOrSetMany: [
+      async (key) => (await cache.getOrSetMany<number>([key], () => ({ [key]: 7 })))[0] === 5,
+      [fresh, '7', missing],
+    ],
     wrap: [async (key) => (await cache.wrap((): number => 7, { key: () => key })()) === 5, [fresh, '7', missing]],
     hash: [(key) => isRefused(cache.hash(key).set({ f: '1' })), creates('hash')],
     memberSet: [(key) => isRefused(cache.memberSet(key).add(['a'])), creates('set')],

@@ -37,7 +37,7 @@ test('with `missingTtlMs: 0`, null and undefined are returned, are not stored, a
   for (const nothing of [null, undefined]) {
     await cache.set('row', '1', { contentType: 'application/json; stale-ms=600000', ttlMs: 500_000 })
     t.equal(await cache.getOrSet('row', () => nothing, options), nothing)
-    t.strictSame(await cache.getOrSetMany(['other'], () => [nothing], options), [nothing])
+    t.strictSame(await cache.getOrSetMany(['other'], () => ({ other: nothing }), options), [nothing])
     t.strictSame([await cache.exportEntry('row'), await cache.exportEntry('other')], [undefined, undefined])
   }
 })

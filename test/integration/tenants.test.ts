@@ -1,4 +1,5 @@
 /** Three tenants share one client, and each keeps its name in an AsyncLocalStorage, as loggers and ORMs do. */
+
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { sessionStore } from '#sdk/adapters/session.js'
@@ -86,13 +87,14 @@ const reads: Record<string, (cache: Cache, key: string) => Promise<unknown>> = {
   entries: (cache, key) => drain(cache.entries({ prefix: key })),
   update: (cache, key) => cache.update(key, (value) => value),
   getOrSet: (cache, key) => cache.getOrSet(key, () => never),
-  getOrSetMany: (cache, key) => cache.getOrSetMany([key, `${key}-missing`], () => [{}]),
+  getOrSetMany: (cache, key) =>
+    cache.getOrSetMany([key, `${key}-missing`], (keys) => new Map(keys.map((each) => [each, {}]))),
 }
 
 /** Each row passes `note` as a callback, or calls it from one. */
 const callbacks: Record<string, (client: Ringhold, key: string, note: () => undefined) => Promise<unknown>> = {
   loader: (client, key, note) => client.getOrSet(key, note, { missingTtlMs: 1 }),
-  'batch loader': (client, key, note) => client.getOrSetMany([key], () => [note()]),
+  'batch loader': (client, key, note) => client.getOrSetMany([key], () => ({ [key]: note() })),
   'loader of refresh': (client, key, note) => client.refresh(key, note),
   'ttlMs and tags': (client, key, note) => client.getOrSet(key, () => 1, { ttlMs: note, tags: note }),
   wrap: (client, key, note) => client.wrap(() => note() ?? 1, { key: () => note() ?? key })(),

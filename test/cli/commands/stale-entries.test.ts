@@ -2,6 +2,7 @@ import { Ringhold } from '@ringhold/sdk'
 import { sampledKeys } from '#cli/commands/keys.js'
 import { listEntries } from '#cli/console/entries.js'
 import { type KeyPage, KeySearch } from '#cli/console/key-search.js'
+import { keyed } from '#support/keyed.js'
 import { test } from '#tap'
 import { sharedFleet } from '../../integration/in-process-fleet.ts'
 import { called } from '../ringhold.ts'
@@ -12,11 +13,15 @@ test('operators see and delete stale values and cached misses', async (t) => {
   const run = (line: string) => called(line.split(' '), { RINGHOLD_NODES: url })
   const lines = async (line: string) => (await run(line)).stdout.trim().split('\n').sort()
   const keys = ['a:de', 'b:de', 'c:de']
-  await cache.getOrSetMany(keys, () => ['new', 'old', undefined], {
-    ttlMs: 600_000,
-    staleMs: 600_000,
-    missingTtlMs: 600_000,
-  })
+  await cache.getOrSetMany(
+    keys,
+    keyed(() => ['new', 'old', undefined]),
+    {
+      ttlMs: 600_000,
+      staleMs: 600_000,
+      missingTtlMs: 600_000,
+    },
+  )
   await cache.markStale('b:de')
 
   await t.test('without the flag, only stderr mentions them', async (t) => {

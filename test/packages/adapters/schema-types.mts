@@ -36,7 +36,7 @@ await users.withLock('a', () => users.delete('a'))
 // @ts-expect-error A loader must return the schema's input.
 await users.getOrSet('a', async () => ({ rloe: 'admin', born: '' }))
 // @ts-expect-error
-await users.getOrSetMany(['a'], () => [7])
+await users.getOrSetMany(['a'], () => ({ a: 7 }))
 // @ts-expect-error
 users.wrap(async () => 'text', { key: () => 'a' })
 // @ts-expect-error

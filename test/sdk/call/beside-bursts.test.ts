@@ -5,6 +5,7 @@ import type { Cache } from '#sdk/cache.js'
 import { tokensMax } from '#sdk/call/retry-budget.js'
 import { readIfChanged } from '#sdk/near-cache/conditional-read.js'
 import type { RingholdOptions } from '#sdk/options.js'
+import { keyed } from '#support/keyed.js'
 import { test } from '#tap'
 import { offer, timed } from '../../sim/sdk/open-load.ts'
 import { virtualClient } from './virtual-client.ts'
@@ -34,7 +35,11 @@ const reads: Record<string, Start> = {
   getMany: (cache) => cache.getMany(['d', 'e']),
   hash: (cache) => cache.hash('f').getAll(),
   getOrSet: (cache) => cache.getOrSet('g', () => 1),
-  getOrSetMany: (cache) => cache.getOrSetMany(['h', 'i'], (keys) => keys),
+  getOrSetMany: (cache) =>
+    cache.getOrSetMany(
+      ['h', 'i'],
+      keyed((keys) => keys),
+    ),
 }
 const others: Record<string, Start> = {
   'strict get': (cache) => cache.get('j', { failOpen: false }),

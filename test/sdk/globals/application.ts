@@ -258,7 +258,7 @@ await use(
       getOrSet: ['c', () => 1],
       markStale: ['c'],
       refresh: ['c', () => 2],
-      getOrSetMany: [['d'], () => [1]],
+      getOrSetMany: [['d'], () => ({ d: 1 })],
       wrap: () => client.wrap(() => 1, { key: () => 'e' })(),
     },
     ...{ hash: ['h'], memberSet: ['m'], sortedSet: ['s'], limiter: ['l', policy] },

@@ -2,6 +2,7 @@
 
 import { Cache } from '#sdk/cache.js'
 import type { RingholdOptions, SetOptions } from '#sdk/index.js'
+import { keyed } from '#support/keyed.js'
 import { type Test, test } from '#tap'
 import { clientUrlOf } from '../replication/sim-node.ts'
 import { streamOf } from '../replication/streams.ts'
@@ -82,7 +83,7 @@ test('loads', async (t) => {
         const [key, keys] = [newKey(client), [newKey(client), newKey(client, 'node-1'), newKey(client)]]
         t.equal(await commandsOf(client, () => cache.getOrSet(key, source.one(key))), 2)
         t.equal(await commandsOf(client, () => cache.getOrSet(key, source.one(key))), 1)
-        t.equal(await commandsOf(client, () => cache.getOrSetMany(keys, source.many)), 6)
+        t.equal(await commandsOf(client, () => cache.getOrSetMany(keys, keyed(source.many))), 6)
         t.strictSame(source.queries, [[key], keys])
         t.strictSame(await other.cache.getMany([key, ...keys]), [key, ...keys])
       })
@@ -100,7 +101,10 @@ test('loads', async (t) => {
       await scenario(`overlapping batches of one client call their loaders once each (${name})`, async (t) => {
         const source = sourceIn(world)
         const [a, b, c] = [newKey(client), newKey(client), newKey(client, 'node-1')]
-        await Promise.all([cache.getOrSetMany([b, a], source.many), cache.getOrSetMany([b, c], source.many)])
+        await Promise.all([
+          cache.getOrSetMany([b, a], keyed(source.many)),
+          cache.getOrSetMany([b, c], keyed(source.many)),
+        ])
         t.equal(source.queries.length, 2)
         t.strictSame(source.queries.flat().sort(), [a, b, c].sort())
         t.strictSame(await other.cache.getMany([a, b, c]), [a, b, c])
@@ -211,7 +215,7 @@ test('loads', async (t) => {
       const validate = (value: unknown) => (value === 'slow' ? time.sleep(2_500).then(() => ({ value })) : { value })
       const schema = { '~standard': { version: 1, vendor: 'test', validate } } as const
       await other.cache.set(slowKey, 'slow')
-      const batch = new Cache(client.state, 'default', { schema }).getOrSetMany([key, slowKey], source.many)
+      const batch = new Cache(client.state, 'default', { schema }).getOrSetMany([key, slowKey], keyed(source.many))
       await time.sleep(2 * roundTripMs)
       await other.cache.getOrSet(key, source.one(key))
       t.strictSame([await batch, source.queries], [[key, 'slow'], [[key]]])
@@ -255,7 +259,7 @@ async function randomCalls(world: SdkWorld, clients: readonly Application[], see
     try {
       const versions =
         keys.length > 1
-          ? await cache.getOrSetMany(keys, load, { signal, tags: (_value, each) => [each] })
+          ? await cache.getOrSetMany(keys, keyed(load), { signal, tags: (_value, each) => [each] })
           : [await cache.getOrSet(key, async () => (await load(keys))[0] as number, { signal, tags: keys })]
       if (versions.some((version, at) => version < Number(floors[at]))) violations.push(`one of ${keys} is outdated`)
     } catch (error) {

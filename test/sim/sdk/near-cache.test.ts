@@ -24,7 +24,7 @@ test('a full near cache admits only the keys that are read again', async (t) => 
       t.strictSame([await hitsOf(cold), await hitsOf(cold), await hitsOf(hot)], [0, 0, 10], 'scans evict nothing')
 
       const controller = new AbortController()
-      const aborted = cache.getOrSetMany(hot, () => [], { signal: controller.signal }).catch(({ name }) => name)
+      const aborted = cache.getOrSetMany(hot, () => ({}), { signal: controller.signal }).catch(({ name }) => name)
       controller.abort()
       t.equal(await aborted, 'AbortError', 'a call with only near hits can be aborted')
 
@@ -85,7 +85,7 @@ test('with ttlMs 0, every read gives the result of a plain read, and shares an u
       await plain.set('shared', value)
       const first = await cache.get<typeof value>('shared')
       const [before, { logicalTime }] = [engine.stats().nearCache, engine.near]
-      const reads = [cache.get('shared'), cache.getMany(['shared']), cache.getOrSetMany(['shared'], () => [])]
+      const reads = [cache.get('shared'), cache.getMany(['shared']), cache.getOrSetMany(['shared'], () => ({}))]
       for (const each of (await Promise.all(reads)).flat()) t.equal(each, first)
       t.ok(Object.isFrozen(first?.rows[0]))
       t.match(engine.stats().nearCache, { hits: 0, unchanged: before.unchanged + reads.length })

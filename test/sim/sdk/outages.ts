@@ -139,7 +139,7 @@ class Shop {
       () => this.#timed(client, () => cache.get(key)),
       () => this.#timed(client, async () => (await cache.getMany([key, 'unused']))[0]),
       () => cache.getOrSet(key, loadSlowly, { tags: [key], ttlMs: 3_000, staleMs: 60_000 }),
-      async () => (await cache.getOrSetMany([key], () => [row.value], { tags: () => [key] }))[0],
+      async () => (await cache.getOrSetMany([key], () => ({ [key]: row.value }), { tags: () => [key] }))[0],
     ])
     const value = await read()
     if (typeof value === 'number' && value < floor)
