@@ -1,7 +1,7 @@
 /** Prepares a value for a format that keeps more types than JSON, by the same rules for `toJSON` and lost content. */
 import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
-import { badValue, isAwaitable, isEmptied, type Methods, nameOf, unawaited, unread } from './json.ts'
+import { badValue, isAwaitable, isEmptied, kindNameOf, type Methods, unawaited, unread } from './json.ts'
 import { isPlain, isStream } from './streams.ts'
 import type { TypedArray } from './typed-arrays.ts'
 
@@ -131,5 +131,5 @@ function hiddenContentOf(value: object): string | undefined {
 }
 
 function contentLoss(value: object): string {
-  return `the codec would drop the contents of ${nameOf(value)}: store a plain object with the fields that you need`
+  return `the codec would drop the contents of ${kindNameOf(value)}: store a plain object with the fields that you need`
 }

@@ -31,9 +31,9 @@ export function jsonOf(value: unknown, events?: ValueWarner, withTags?: (value: 
   // JSON.stringify escapes lone surrogates, except in text that comes from JSON.rawJSON.
   if (!isWellFormed(json)) throw badValue('the JSON contains a lone surrogate, which UTF-8 cannot encode')
   if (json === 'null' && value !== null)
-    throw badValue(`JSON would turn ${nameOf(value)} into null: fix the value, or store null`)
+    throw badValue(`JSON would turn ${kindNameOf(value)} into null: fix the value, or store null`)
   if (json === '{}' && isEmptied(value as object)) {
-    throw badValue(`JSON would turn ${nameOf(value)} into {}: store a plain object with the fields that you need`)
+    throw badValue(`JSON would turn ${kindNameOf(value)} into {}: store a plain object with the fields that you need`)
   }
   const traces = tracesOf(json)
   const hasLossyMember = traces.hasEmptyObject && checkMembers(value as object, withTags !== undefined)
@@ -79,13 +79,13 @@ function lossOf(value: unknown): string | undefined {
   if (isAwaitable(value)) return unawaited
   if (ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value)) {
     const cure = types.isTypedArray(value) ? 'use the typedJson or msgpack codec, or store' : 'store'
-    return `${nameOf(value)} cannot be serialized as JSON: ${cure} its bytes as a Uint8Array`
+    return `${kindNameOf(value)} cannot be serialized as JSON: ${cure} its bytes as a Uint8Array`
   }
   if (typeof (value as Methods).toJSON === 'function') return undefined
   if (isStream(value)) return unread
   if (types.isMap(value) || types.isSet(value)) return collectionLoss(value)
   if (value instanceof Error || types.isNativeError(value)) {
-    return `JSON would drop the message of ${nameOf(value)}: store a plain object with the fields that you need`
+    return `JSON would drop the message of ${kindNameOf(value)}: store a plain object with the fields that you need`
   }
   return undefined
 }
@@ -95,7 +95,7 @@ export function isAwaitable(value: unknown): boolean {
 }
 
 function collectionLoss(value: object): string {
-  return `JSON would drop the contents of ${nameOf(value)}: store [...value] or Object.fromEntries(value)`
+  return `JSON would drop the contents of ${kindNameOf(value)}: store [...value] or Object.fromEntries(value)`
 }
 
 /**
@@ -139,12 +139,12 @@ function memberLossOf(member: object): string | undefined {
   if (typeof then === 'function') return lossOf(member)
   if (typeof toJSON === 'function' || Array.isArray(member) || Object.keys(member).length > 0) return undefined
   if (types.isAnyArrayBuffer(member)) return lossOf(member)
-  if (typeof arrayBuffer === 'function') return `JSON would drop the contents of ${nameOf(member)}: read it first`
+  if (typeof arrayBuffer === 'function') return `JSON would drop the contents of ${kindNameOf(member)}: read it first`
   if (ArrayBuffer.isView(member) || types.isBoxedPrimitive(member)) return undefined
   return typeof iterator === 'function' ? collectionLoss(member) : undefined
 }
 
-export function nameOf(value: unknown): string {
+export function kindNameOf(value: unknown): string {
   if (types.isDate(value)) return 'an invalid Date'
   const name = (value as object).constructor?.name || 'object'
   return `${/^[AEIO]/i.test(name) ? 'an' : 'a'} ${name}`
