@@ -81,18 +81,6 @@ test('with missingTtlMs, null means "not found" under a schema', async (t) => {
   t.strictSame([await rows.get('7'), errors], [undefined, []])
 })
 
-test('an entry of the msgpack codec is loaded again without that codec, and other types give bytes', async (t) => {
-  const { client } = await stage(t)
-  const packed = client.cache('default', { codec: msgpack })
-  await packed.getOrSet('row', () => ({ id: 1 }), { ttlMs, staleMs: ttlMs })
-  t.strictSame(await client.getOrSet('row', () => ({ id: 2 })), { id: 2 })
-  t.strictSame(await packed.getOrSet('row', () => ({ id: 3 })), { id: 2 })
-  const shared = await Promise.all([packed, client].map((cache) => cache.getOrSet('shared', () => ({ id: 4 }))))
-  t.strictSame(shared, [{ id: 4 }, { id: 4 }])
-  await client.set('image', Uint8Array.of(1), { contentType: 'image/png' })
-  t.strictSame(await client.getOrSet('image', () => 0), Uint8Array.of(1))
-})
-
 test('no load returns a lock as data, and no load or update overwrites it', async (t) => {
   const { client, errors } = await stage(t)
   const job = async () => [
@@ -139,8 +127,8 @@ test("a load treats another codec's value as a miss, and returns every value tha
       const joined = await Promise.all([writer, reader].map((cache) => cache.getOrSet('row', load)))
       t.strictSame([stored, ...joined], [load(), load(), load()])
     }
-  const hits = ['text/html', 'application/ld+json', 'application/octet-stream', 'image/png; v=1']
-  for (const contentType of [...hits, 'image/png', 'application/cbor']) {
+  const hits = ['text/html', 'application/ld+json', 'application/octet-stream', 'application/cbor; v=1', 'image/png']
+  for (const contentType of [...hits, 'application/pdf', 'application/cbor']) {
     await client.set('typed', Buffer.from('1'), { contentType })
     t.equal((await client.getOrSet('typed', () => 'loaded')) !== 'loaded', hits.includes(contentType), contentType)
   }
