@@ -174,6 +174,12 @@ const builtInLoadDefaults = {
 }
 export const loadDefaultNames: readonly string[] = Object.keys(builtInLoadDefaults)
 const cacheNames = new Set(['timeoutMs', 'failOpen', 'ttlMs', 'nearCache', 'codec', 'schema', ...loadDefaultNames])
+const callNames = new Set([...sharedNames, ...countNames, ...loadDefaultNames, 'waitMs'])
+
+/** Returns whether an option of any call is undefined. It then counts as not given, unlike a misspelled option. */
+export function isUnset(options: object, name: string): boolean {
+  return callNames.has(name) && (options as Record<string, unknown>)[name] === undefined
+}
 
 /** Validates the values of a call's options, and applies the defaults. Throws RINGHOLD_BAD_OPTION. */
 export function givenSettings(options: CallOptions, defaults: CallSettings): CallSettings {
@@ -260,7 +266,7 @@ export function checkFailOpen(failOpen: unknown): asserts failOpen is boolean {
 
 /**
  * Throws RINGHOLD_BAD_OPTION if `options` is not an object, or has a property that is not in `names`. The stale periods
- * are accepted wherever `ttlMs` is. A shared option that is undefined counts as not given.
+ * are accepted wherever `ttlMs` is.
  */
 export function checkNames(options: unknown, names: ReadonlySet<string>, subject: string): void {
   if (typeof options !== 'object' || options === null) {
@@ -268,7 +274,7 @@ export function checkNames(options: unknown, names: ReadonlySet<string>, subject
   }
   for (const name in options) {
     if (names.has(name) || (names.has('ttlMs') && stalePeriodNames.includes(name))) continue
-    if (!sharedNames.has(name) || (options as Record<string, unknown>)[name] !== undefined)
+    if (!isUnset(options, name))
       throw badOption(`unknown option \`${name}\` for ${subject}; valid options are ${[...names].join(', ')}`)
   }
 }

@@ -2,7 +2,7 @@
  * The options that each of a cache's basic methods uses, and what happens to the others. Programs share one options
  * object between methods, so an option of another method is refused only if the call would delete more than was asked.
  */
-import { noOptions, sharedNames, stalePeriodNames as stalePeriods } from './call-options.ts'
+import { isUnset, noOptions, sharedNames, stalePeriodNames as stalePeriods } from './call-options.ts'
 import type { Events } from './events.ts'
 import { badOption } from './protocol/bad-option.ts'
 import { RingholdError } from './protocol/index.ts'
@@ -79,7 +79,7 @@ export function checkOptions(
           detail: `\`${method}\` got \`ifVersion: undefined\`, which would not protect another client's value`,
           advice: 'After a miss, pass `ifAbsent: true`, or use `update`. For no condition, leave `ifVersion` out.',
         })
-    } else if (!sharedNames.has(name))
+    } else if (!sharedNames.has(name) && !isUnset(options, name))
       throw badOption(`unknown option \`${name}\` for \`${method}\`; valid options are ${[...own].join(', ')}`)
     else if ((options[name] === undefined || options[name] === false) && !(method === 'clear' && name === 'tags'))
       continue

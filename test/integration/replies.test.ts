@@ -183,11 +183,14 @@ test('every write rejects an invalid option as `set` does, and changes nothing',
 })
 
 test('an option that is undefined counts as not given, even where the method does not take it', async (t) => {
-  const unset: object = { failOpen: undefined, minCopies: undefined, ack: undefined, tags: undefined }
+  const names = ['failOpen', 'minCopies', 'ack', 'tags', 'waitMs', 'jitter', 'missingTtlMs', 'initial']
+  const unset: object = Object.fromEntries(names.map((name) => [name, undefined]))
   t.equal(await client.refresh('unset', () => 1, unset), 1)
   t.equal(await client.getOrSet('unset', () => 2, unset), 1)
   t.match(await client.increment('unset', 1, unset), { value: 2 })
   t.match(await client.withLock('lock:unset', () => 3, unset), { value: 3 })
+  t.equal(await client.update<number>('unset', (value = 0) => value + 1, unset), 3)
+  t.equal(await client.get('unset', unset), 3)
   await t.resolves(client.ping(unset))
   for (const wrong of [{ failOpen: true }, { ttl: undefined }] as object[]) {
     await t.rejects(client.refresh('unset', String, wrong), { code: 'RINGHOLD_BAD_OPTION' })
