@@ -1,4 +1,5 @@
 /** Injects the faults of a simulation plan on schedule, and heals all of them when the fault phase ends. */
+import { areTogether } from './one-fault.ts'
 import type { Fault } from './plan.ts'
 import { streamOf } from './streams.ts'
 import type { World } from './world.ts'
@@ -78,6 +79,18 @@ export class Chaos {
       case 'bridge': {
         const side = fault.side.filter((node) => node !== fault.middle)
         return this.#split(side.map(nameOf), this.#rest([...side, fault.middle]), { ms: fault.ms, ways: 'both' })
+      }
+      case 'outage': {
+        const isInside = (name: string) => areTogether(world.plan, name, nameOf(fault.node))
+        const ends = [...world.everStarted, ...world.clients.map(({ name }) => name)]
+        const outside = ends.filter((name) => !isInside(name))
+        const links = ends.filter(isInside).flatMap((a) => outside.flatMap((b) => [`${a}>${b}`, `${b}>${a}`]))
+        return this.#break(world.network.held, links, fault.ms)
+      }
+      case 'link': {
+        const [node, peer] = [nameOf(fault.node), nameOf(fault.peer)]
+        if (fault.rejects) return this.#break(world.network.rejected, [`${peer}>${node}`], fault.ms)
+        return this.#break(world.network.held, [`${peer}>${node}`, `${node}>${peer}`], fault.ms)
       }
       case 'flap':
         return this.#flap(fault.node, fault.times, fault.periodMs)
@@ -160,6 +173,17 @@ export class Chaos {
         network.heal(a, b)
         if (ways === 'both') network.heal(b, a)
         this.#world.coordination.noteFault(a, b)
+      }
+    })
+  }
+
+  /** Adds links to one of the network's sets of broken links for a while. */
+  #break(broken: Set<string>, links: readonly string[], ms: number): void {
+    for (const link of links) broken.add(link)
+    this.#for(ms, () => {
+      for (const link of links) {
+        broken.delete(link)
+        this.#world.coordination.noteFault(...(link.split('>') as [string, string]))
       }
     })
   }

@@ -1,11 +1,11 @@
 /**
  * `npm run sim:long -- [count] [first seed] [processes]` runs `count` seeds once each on all cores, and prints a
- * summary of the events they covered. Every tenth plan is crowded (it has extra faults), and seeds from 20000000 upward
- * use tiny limits; see plan.ts. Failures are printed as they occur. If interrupted, the script summarizes the runs
- * completed so far.
+ * summary of the events they covered. Every tenth plan is crowded (it has extra faults), and another tenth has one
+ * network fault, as do all seeds from 200000000 upward. Those from 20000000 use tiny limits; see plan.ts. Failures are
+ * printed as they occur. If interrupted, the script summarizes the runs completed so far.
  */
 import { availableParallelism } from 'node:os'
-import { mixedSeeds, tinyFrom } from './plan.ts'
+import { mixedSeeds, oneFaultFrom, tinyFrom } from './plan.ts'
 import { runWorkers } from './worker-pool.ts'
 
 /**
@@ -45,6 +45,7 @@ const sometimes = [
   'crash while switching',
   'key checked at readiness',
 ]
+const withOneFault = ['outage', 'link', 'unresponsive', 'provisional coordination', 'hedged read']
 const runsPerReport = 200
 
 const [count = 20_000, first = 1, processes = availableParallelism()] = process.argv.slice(2).map(Number)
@@ -69,8 +70,8 @@ await runWorkers({
     if (runs % runsPerReport === 0) process.stdout.write(`${soFar()}\n`)
   },
 })
-const expected =
-  first >= tinyFrom ? [...sometimes, 'version floors', 'missed-invalidations', 'stayed deleted'] : sometimes
+const withTinyLimits = [...sometimes, 'version floors', 'missed-invalidations', 'stayed deleted']
+const expected = first >= oneFaultFrom ? withOneFault : first >= tinyFrom ? withTinyLimits : sometimes
 const never = expected.filter((what) => !totals.get(what))
 for (const [what, times] of [...totals].sort()) process.stdout.write(`${String(times).padStart(12)} ${what}\n`)
 process.stdout.write(`${soFar()}${failures.length > 0 ? `: ${failures.join(', ')}` : ''}\n`)

@@ -6,6 +6,9 @@
  *                            │        silent   no response, as with a partitioned link or a lost message
  *                            └─ dies while handling it: the request fails immediately
  *
+ * A cut loses its messages. A held link delivers them late, as TCP does: each connection retransmits with a backoff of
+ * its own, so the connections recover at different times.
+ *
  * Each direction of each link has its own random stream.
  */
 import type { Schedule } from '../schedule.ts'
@@ -45,6 +48,8 @@ export interface Exchange<Reply> {
   readonly settled: (sent: Sent<Reply>) => void
   /** Whether the network may deliver the request or its reply twice. */
   readonly mayRepeat?: boolean
+  /** Whether the request shares one connection with the sender's other such requests. By default, it has its own. */
+  readonly sharesConnection?: boolean
 }
 
 interface Link {
@@ -52,11 +57,25 @@ interface Link {
   readonly to: string
   readonly random: Random
   lastArrival: number
+  /** The held messages of the sender's shared connection, and of the receiver's. */
+  readonly requests: Backlog
+  readonly replies: Backlog
 }
+
+/** The messages that one direction of a connection has to retransmit, in their order. */
+type Backlog = (() => void)[]
+
+const firstRetransmitMs: Range = [200, 260]
+/** The backoff stops growing here, because a node or client replaces a connection that stays silent. */
+export const retransmitMsMax = 3_200
 
 export class Network {
   /** The blocked links, keyed by `from>to`, with the number of faults that block each one. */
   readonly cuts = new Map<string, number>()
+  /** The links that hold their messages back, as `from>to`. */
+  readonly held = new Set<string>()
+  /** The links on which a firewall refuses the connections of `from`, as `from>to`. */
+  readonly rejected = new Set<string>()
   loss = 0
   resets = 0
   /** The latency range of each node whose links are currently slow. */
@@ -90,19 +109,23 @@ export class Network {
       this.resets > 0 ||
       this.slow.has(a) ||
       this.slow.has(b) ||
-      this.cuts.has(`${a}>${b}`) ||
-      this.cuts.has(`${b}>${a}`)
+      [this.cuts, this.held, this.rejected].some((links) => links.has(`${a}>${b}`) || links.has(`${b}>${a}`))
     )
   }
 
-  exchange<Reply>({ from, to, serve, settled, mayRepeat = false }: Exchange<Reply>): void {
+  isHeld(from: string, to: string): boolean {
+    return this.held.size > 0 && this.held.has(`${from}>${to}`)
+  }
+
+  exchange<Reply>({ from, to, serve, settled, mayRepeat = false, sharesConnection }: Exchange<Reply>): void {
     const name = to?.name ?? 'nobody'
     const there = this.#link(from.name, name)
     const back = this.#link(name, from.name)
     if (!this.#passes(from.name, name, there.random)) return
-    this.#after(there, () => {
+    this.#send(there, sharesConnection ? there.requests : [], () => {
       if (to?.condition === 'silent') return
-      if (to === undefined || to.condition === 'down') {
+      const isRejected = this.rejected.size > 0 && this.rejected.has(`${from.name}>${name}`)
+      if (to === undefined || to.condition === 'down' || isRejected) {
         if (this.#passes(name, from.name, back.random)) this.#after(back, () => settled({ type: 'refused' }))
         return
       }
@@ -114,7 +137,8 @@ export class Network {
         to.broken.delete(broke)
         if (!this.#passes(name, from.name, back.random)) return
         const isReset = this.resets > 0 && back.random() < this.resets
-        this.#after(back, () => settled(isReset ? { type: 'failed' } : { type: 'reply', reply }))
+        const backlog = sharesConnection ? back.replies : []
+        this.#send(back, backlog, () => settled(isReset ? { type: 'failed' } : { type: 'reply', reply }))
         if (mayRepeat && this.#repeats(back)) this.#after(back, () => settled({ type: 'reply', reply }))
       })
     })
@@ -141,10 +165,23 @@ export class Network {
     }
     let link = links.get(to)
     if (link === undefined) {
-      link = { from, to, random: streamOf(this.#plan.seed, `${from}>${to}`), lastArrival: 0 }
+      link = { from, to, random: streamOf(this.#plan.seed, `${from}>${to}`), lastArrival: 0, requests: [], replies: [] }
       links.set(to, link)
     }
     return link
+  }
+
+  /** Sends a message on a connection, behind those that it has yet to retransmit. */
+  #send(link: Link, backlog: Backlog, run: () => void): void {
+    if (backlog.length === 0 && !this.isHeld(link.from, link.to)) this.#after(link, run)
+    else if (backlog.push(run) === 1) this.#retransmit(link, backlog, between(link.random, firstRetransmitMs))
+  }
+
+  #retransmit(link: Link, backlog: Backlog, afterMs: number): void {
+    this.#schedule.after(afterMs, () => {
+      if (this.isHeld(link.from, link.to)) this.#retransmit(link, backlog, Math.min(retransmitMsMax, 2 * afterMs))
+      else for (const run of backlog.splice(0)) this.#after(link, run)
+    })
   }
 
   #after(link: Link, run: () => void): void {

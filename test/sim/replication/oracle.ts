@@ -17,6 +17,8 @@
  *     completed operation saw or wrote. Versions order the writes, so this is checked as the run proceeds.
  *   - While no link has failed, a hedged read sees every write that was acknowledged with all copies before it began.
  *     This also holds while nodes are paused, and a paused coordinator serves no read once its replica has taken over.
+ *
+ * One network fault alone does not count as a failed link (one-fault.ts).
  */
 import { ackOf, type ByteCommand, conditionOf, type Outcome } from '@ringhold/sdk/internal/protocol'
 import { decodeResult, Program } from '#node/operations/wire/program.js'
@@ -89,6 +91,8 @@ export interface OracleOptions {
   readonly highestDropped: (token: number) => number
   /** Returns another node that also coordinates the token, if there is one. */
   readonly coordinatorBeside: (node: SimNode, token: number) => SimNode | undefined
+  /** If set, a hedged read must also see the writes that were acknowledged with fewer copies this long before it. */
+  readonly hedgedLagMs: number | undefined
   /** Returns whether a node that is up considers this one dead, or has taken over the token during its pause. */
   readonly isReplaced: (node: SimNode, token: number) => boolean
   /** Called when a node acknowledges a write to which it has assigned the version. */
@@ -129,6 +133,9 @@ export class Oracle {
   readonly #stampedAt = new Map<number, number>()
   readonly #now: () => number
   readonly #copies: number
+  readonly #hedgedLagMs: number | undefined
+  /** The writes with too few copies that hedged reads need not see yet, oldest first. */
+  readonly #incomplete: { readonly history: History; readonly version: number; readonly dueAt: number }[] = []
   readonly #highestFloor: (token: number) => number
   readonly #highestDropped: (token: number) => number
   readonly #note: (text: string) => void
@@ -136,10 +143,9 @@ export class Oracle {
   readonly #isReplaced: (node: SimNode, token: number) => boolean
   readonly #onAcknowledged: (write: Acknowledgement) => void
 
-  constructor(
-    keys: readonly SimKey[],
-    { now, copies, note, coordinatorBeside, isReplaced, onAcknowledged, highestFloor, highestDropped }: OracleOptions,
-  ) {
+  constructor(keys: readonly SimKey[], options: OracleOptions) {
+    const { now, copies, note, coordinatorBeside, isReplaced, onAcknowledged, highestFloor, highestDropped } = options
+    this.#hedgedLagMs = options.hedgedLagMs
     this.#highestDropped = highestDropped
     this.#highestFloor = highestFloor
     this.#copies = copies
@@ -541,6 +547,9 @@ export class Oracle {
   // Checks on the results that clients observe.
 
   ask(key: SimKey, command: ByteCommand, operation: number): ClientRequest {
+    while ((this.#incomplete[0]?.dueAt ?? Number.POSITIVE_INFINITY) <= this.#now())
+      for (const { history, version } of this.#incomplete.splice(0, 1))
+        history.complete = Math.max(history.complete, version)
     const { shown, hidings, complete } = this.history(key.name)
     return { key, command, operation, at: this.#now(), shown, hidings, complete }
   }
@@ -553,6 +562,8 @@ export class Oracle {
     const shown = asked.hidings === history.hidings ? asked.shown : 0
     if ('copies' in outcome && (outcome.copies ?? 0) >= this.#copies)
       history.complete = Math.max(history.complete, outcome.version ?? 0)
+    else if ('copies' in outcome && this.#hedgedLagMs !== undefined)
+      this.#incomplete.push({ history, version: outcome.version ?? 0, dueAt: this.#now() + this.#hedgedLagMs })
     switch (outcome.type) {
       case 'hit':
         this.#sawValue(history, outcome)

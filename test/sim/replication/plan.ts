@@ -11,6 +11,7 @@ import type { DeletionBudgets } from '#node/store/version-floors.js'
 import { retainedBytesFor } from '../../node/replication/bare-parts.ts'
 import { seedsFrom } from '../plans.ts'
 import type { Phase } from './joins.ts'
+import { oneFaultPlanOf } from './one-fault.ts'
 import { between, integerBetween, oneOf, type Random, type Range, streamOf } from './streams.ts'
 
 /** Delays a fault until `afterMs` after a node has next entered a phase of its join. */
@@ -40,6 +41,19 @@ export type Fault = { readonly at: number; readonly when?: Trigger } & (
   | { readonly type: 'split'; readonly side: readonly number[]; readonly ways: 'one' | 'both'; readonly ms: number }
   /** A partial partition: only the node `middle` can reach both groups. */
   | { readonly type: 'bridge'; readonly middle: number; readonly side: readonly number[]; readonly ms: number }
+  /** The node's machine loses its network. Its loopback keeps working, and the other messages arrive late. */
+  | { readonly type: 'outage'; readonly node: number; readonly ms: number }
+  /**
+   * The link between two nodes breaks, and their messages arrive late. With `rejects`, a firewall refuses the
+   * connections from `peer` to `node` instead.
+   */
+  | {
+      readonly type: 'link'
+      readonly node: number
+      readonly peer: number
+      readonly rejects?: true
+      readonly ms: number
+    }
   | { readonly type: 'flap'; readonly node: number; readonly times: number; readonly periodMs: number }
   | { readonly type: 'lose'; readonly share: number; readonly ms: number }
   | { readonly type: 'slow'; readonly node: number; readonly latencyMs: Range; readonly ms: number }
@@ -74,6 +88,8 @@ export interface Plan {
   readonly seed: number
   /** The number of nodes that run from the start. */
   readonly nodes: number
+  /** For each node, the number of its machine, which is its zone. By default, each node has a machine, but no zone. */
+  readonly machines?: readonly number[]
   readonly copies: number
   /** How many of the initial nodes are configured as seed addresses. */
   readonly seedsKnown: number
@@ -145,6 +161,9 @@ export const tinyFrom = 20_000_000
 /** Random seeds from this one upward also give the nodes unequal memory and weights, and always fill that memory. */
 export const unequalFrom = 100_000_000
 
+/** Random seeds from this one upward generate plans with one network fault instead (one-fault.ts). */
+export const oneFaultFrom = 200_000_000
+
 /**
  * The first seeds of each range have neither workloads on collections nor large values. Planted bugs name them, so
  * their plans must not change.
@@ -157,7 +176,10 @@ export const namedSeeds = 300
  */
 const partitionedUntilMs = 16_000
 
-export const kinds: readonly Fault['type'][] = [
+/** The kinds of fault that a plan can combine at random. */
+type Kind = Exclude<Fault['type'], 'outage' | 'link'>
+
+export const kinds: readonly Kind[] = [
   'crash',
   'crash',
   'unplug',
@@ -181,7 +203,7 @@ export const kinds: readonly Fault['type'][] = [
 
 /** Returns true if the fault can make two running nodes lose contact with each other. */
 export function breaksLinks({ type }: Fault): boolean {
-  return ['unplug', 'freeze', 'split', 'bridge', 'flap', 'lose', 'slow', 'reset'].includes(type)
+  return ['unplug', 'freeze', 'split', 'bridge', 'outage', 'link', 'flap', 'lose', 'slow', 'reset'].includes(type)
 }
 
 /**
@@ -189,6 +211,7 @@ export function breaksLinks({ type }: Fault): boolean {
  * that the invariants that need a healthy network, such as linearizability, are checked.
  */
 export function planOf(seed: number): Plan {
+  if (seed >= oneFaultFrom) return oneFaultPlanOf(seed)
   const random = streamOf(seed, 'plan')
   const isTiny = seed >= tinyFrom
   const isUnequal = seed >= unequalFrom
@@ -249,10 +272,16 @@ export function planOf(seed: number): Plan {
   return mayBeLarge && large() < 0.15 ? withSlowTransfers(plan, large) : plan
 }
 
-/** Returns `count` seeds from `first` on, of which at least every tenth generates a crowded plan. */
+/**
+ * Returns `count` seeds from `first` on, of which at least every tenth generates a crowded plan. Among the ordinary
+ * plans, another tenth has one network fault.
+ */
 export function mixedSeeds(first: number, count: number): number[] {
   const seeds = seedsFrom(first, count)
-  return seeds.map((seed) => (seed % 10 > 0 || seed >= crowdedFrom ? seed : crowdedFrom + seed))
+  return seeds.map((seed) => {
+    if (seed >= crowdedFrom) return seed
+    return seed + (seed % 10 === 0 ? crowdedFrom : seed % 10 === 7 ? oneFaultFrom : 0)
+  })
 }
 
 /** Most plans hedge reads. A short delay makes them do so all the time, even while all nodes are healthy. */
@@ -321,7 +350,7 @@ function tinyLimitsOf(random: Random): TinyLimits {
 }
 
 interface Frame {
-  readonly allowed: readonly Fault['type'][]
+  readonly allowed: readonly Kind[]
   readonly nodes: number
   readonly chaosMs: number
 }
@@ -375,7 +404,7 @@ function faultDurationMs(random: Random): number {
 
 export function faultOf(
   random: Random,
-  { type, at, nodes }: { type: Fault['type']; at: number; nodes: number },
+  { type, at, nodes }: { type: Kind; at: number; nodes: number },
 ): Fault {
   const node = integerBetween(random, [1, nodes])
   const ms = faultDurationMs(random)

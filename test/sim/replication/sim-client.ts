@@ -135,7 +135,10 @@ export class SimClient implements End {
     world.network.exchange<Answer>({
       from: this,
       to,
-      serve: (reply) => to?.command({ ...call, client: this.#number }, 'hedge', reply),
+      serve: (reply) => {
+        this.#arrived(call, to)
+        to?.command({ ...call, client: this.#number }, 'hedge', reply)
+      },
       settled: (sent) => {
         if (sent.type === 'reply' && sent.reply.type === 'outcome' && sent.reply.outcome.type !== 'held')
           this.#succeed(call, sent.reply)
@@ -174,7 +177,7 @@ export class SimClient implements End {
       from: this,
       to,
       serve: (reply) => {
-        world.oracle.arrived(call.command)
+        this.#arrived(call, to)
         serve(caller, reply)
       },
       settled: (settled) => {
@@ -245,10 +248,11 @@ export class SimClient implements End {
     let isOpen = true
     if (world.plan.hedgeAfterMs !== undefined) {
       // A running node answers the SDK's pings, even while a command is waiting.
-      const isSilent = () => isOpen && !call.isOver && to?.condition !== 'up'
+      const isCutOff = (name: string) => world.network.isHeld(this.name, name)
+      const isSilent = () => isOpen && !call.isOver && (to?.condition !== 'up' || isCutOff(node))
       world.schedule.after(reportSilentMs, () => {
         const replica = ring.owners(ring.token(call.key)).find((owner) => owner !== node)
-        if (isSilent() && replica !== undefined) world.named(replica)?.reportSilent(node)
+        if (isSilent() && replica !== undefined && !isCutOff(replica)) world.named(replica)?.reportSilent(node)
       })
       world.schedule.after(closeSilentMs, () => {
         if (!isSilent()) return
@@ -263,7 +267,7 @@ export class SimClient implements End {
       from: this,
       to,
       serve: (reply) => {
-        world.oracle.arrived(call.command)
+        this.#arrived(call, to)
         to?.command({ ...call, client: this.#number, inDoubtSince }, isDirect ? 'direct' : 'plain', reply)
       },
       settled: (sent) => {
@@ -291,6 +295,11 @@ export class SimClient implements End {
       if (call.isOver === false) this.#breaker(node).failed(begunMs, world.now)
     })
     call.mayHaveRun = true
+  }
+
+  #arrived(call: Call, node: SimNode | undefined): void {
+    this.#world.oracle.arrived(call.command)
+    if (node !== undefined && !call.isOver) this.#world.reached(node)
   }
 
   #failed(call: Call, ring: Ring, failure: Failure) {

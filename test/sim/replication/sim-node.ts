@@ -40,6 +40,7 @@ import { cacheName, fleetName, keysOf } from './keys.ts'
 import type { LocalClock } from './local-clock.ts'
 import { copyOfReply, copyOfRequest, PoisoningMemory, withBorrowedBuffers, withBorrowedCommand } from './messages.ts'
 import type { Condition, Server } from './network.ts'
+import { zoneOf } from './one-fault.ts'
 import type { Oracle } from './oracle.ts'
 import { sizeOf } from './plan.ts'
 import { ringOf } from './rings.ts'
@@ -202,7 +203,7 @@ export class SimNode implements Server {
       self: {
         name,
         urls: { client: clientUrlOf(name), peer: deployment.peerUrl ?? this.url },
-        zone: '',
+        zone: zoneOf(plan, name),
         weight,
         instance: this.instance,
       },
@@ -672,6 +673,7 @@ export class SimNode implements Server {
           )
         }),
       mayRepeat: request.type !== 'command' && request.type !== 'commands',
+      sharesConnection: true,
     })
   }
 

@@ -43,7 +43,7 @@ test('a known limit excuses only its own violation, and only in the generated pl
 
 test('the regression plans have only kinds of fault and settings that exist', async (t) => {
   const unknown = Object.values(keptPlans).flatMap(({ faults, settings, limits }) => [
-    ...faults.map(({ type }) => type).filter((type) => !kinds.includes(type) && type !== 'roll'),
+    ...faults.map(({ type }) => type).filter((type) => ![...kinds, 'roll', 'outage', 'link'].includes(type)),
     ...Object.keys({ ...settings, ...limits?.settings }).filter((name) => !(name in defaultReplicationSettings)),
   ])
   t.strictSame(unknown, [])

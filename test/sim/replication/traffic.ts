@@ -80,7 +80,8 @@ export class Traffic {
 
   #ack(): { readonly ack?: 'one' | 'none' } {
     const kind = this.#random()
-    if (kind < 0.9) return {}
+    // A takeover may lose a write that has not waited for its replicas ("Acknowledgement levels" in the guarantees).
+    if (kind < 0.9 || this.#world.networkFault !== undefined) return {}
     return { ack: kind < 0.95 ? 'one' : 'none' }
   }
 

@@ -20,7 +20,8 @@ import { Coordination } from './coordination.ts'
 import { Joins } from './joins.ts'
 import { cacheName, keysOf, type SimKey } from './keys.ts'
 import { LocalClock } from './local-clock.ts'
-import { Network } from './network.ts'
+import { Network, retransmitMsMax } from './network.ts'
+import { limitOnReaching, type NetworkFault, networkFaultOf } from './one-fault.ts'
 import { Oracle } from './oracle.ts'
 import { Overlaps } from './overlaps.ts'
 import type { Plan } from './plan.ts'
@@ -37,6 +38,8 @@ const gossipKept = 100
 /** How often the simulator checks that a node's command queue is within its limit: once per this many node events. */
 const eventsPerStatusCheck = 2_000
 const waitingMax = 4_096
+/** How long a replica may answer hedged reads after it has missed a write because of a broken link. */
+const hedgedLagMs = 1_000
 
 /**
  * Returns true if a gossiped member record wrongly reports a running node as suspect, dead or departed. The record may
@@ -55,6 +58,8 @@ function isAccused({ instance, membership: { self } }: SimNode, said: Member, is
 
 export class World {
   readonly plan: Plan
+  /** The plan's only fault, if the strict checks stay on through it. */
+  readonly networkFault: NetworkFault | undefined
   readonly schedule = new Schedule()
   readonly network: Network
   readonly oracle: Oracle
@@ -93,6 +98,7 @@ export class World {
 
   constructor(plan: Plan, { keepsLines = false } = {}) {
     this.plan = plan
+    this.networkFault = networkFaultOf(plan)
     this.#keepsLines = keepsLines
     this.keys = keysOf(plan.keys)
     this.network = new Network(this.schedule, plan)
@@ -105,7 +111,13 @@ export class World {
       note: (text) => this.log(text),
       highestFloor: (token) => Math.max(0, ...this.running.map(({ store }) => store.floors.floor(token))),
       highestDropped: (token) => Math.max(0, ...this.running.map(({ store }) => store.floors.dropped(token))),
-      coordinatorBeside: (node, token) => this.coordination.otherThan(node, token),
+      coordinatorBeside: (node, token) => {
+        const other = this.coordination.otherThan(node, token)
+        // A node that has declared its peers dead coordinates their ring tokens, which only its clients could notice.
+        return other && this.#limitOnReaching(other) === undefined ? other : undefined
+      },
+      // Only a third node can tell a replica that it is missing writes ("Hedged reads" in the guarantees).
+      hedgedLagMs: this.networkFault?.type === 'link' && plan.nodes > 2 ? hedgedLagMs : undefined,
       isReplaced: (node, token) =>
         this.running.some(
           ({ condition, membership, engine }) =>
@@ -122,7 +134,7 @@ export class World {
         now,
         breach,
         overlaps: this.#overlaps,
-        unsettled: (why) => this.#notStrict(why),
+        unsettled: (why) => this.#doubted(why),
         isBroken: (a, b) => this.#isBroken(a, b),
       },
     )
@@ -174,6 +186,7 @@ export class World {
       if (fault.type === 'slow') longest = Math.max(longest, fault.latencyMs[1])
       // Messages to a paused process wait in its sockets, so pauses add to the delay.
       if (fault.type === 'freeze') frozen += fault.ms
+      if (fault.type === 'outage' || fault.type === 'link') frozen += fault.ms + retransmitMsMax
     }
     return 10 * longest + frozen
   }
@@ -281,7 +294,15 @@ export class World {
     this.#wrong.set(node, wrong)
     this.#present.set(node, present)
     for (const name of new Set([...(before ?? []), ...wrong])) this.coordination.noteFault(node.name, name)
-    if (wrong.size > 0) this.#notStrict(`${node.name} wrongly suspects ${[...wrong].join(', ')} or considers them gone`)
+    if (wrong.size > 0) this.#doubted(`${node.name} wrongly suspects ${[...wrong].join(', ')} or considers them gone`)
+  }
+
+  /** Called when a command reaches a node while its client is waiting. */
+  reached(node: SimNode): void {
+    const limit = this.#limitOnReaching(node)
+    if (limit === undefined) return
+    this.oracle.areLinksIntact = false
+    this.#notStrict(limit)
   }
 
   asked(node: SimNode, to: string, request: PeerRequest): void {
@@ -331,7 +352,8 @@ export class World {
   faultsChanged(): void {
     const { network } = this
     const isCut = [...network.cuts.keys()].some((pair) => !pair.includes('client'))
-    if (isCut || network.loss > 0 || network.resets > 0 || network.slow.size > 0) {
+    const isOneOfSeveral = this.networkFault === undefined && network.held.size + network.rejected.size > 0
+    if (isCut || isOneOfSeveral || network.loss > 0 || network.resets > 0 || network.slow.size > 0) {
       this.oracle.areLinksIntact = false
       this.#notStrict('links are broken')
     }
@@ -359,8 +381,18 @@ export class World {
     if (this.lines.length > 2 * linesMax && this.oracle.breaches.length === 0) this.lines.splice(0, linesMax)
   }
 
+  #limitOnReaching(node: SimNode): string | undefined {
+    return this.networkFault && limitOnReaching(this, this.networkFault, node)
+  }
+
+  /** Handles a suspicion or a takeover. It ends the strict checks unless a single network fault has caused it. */
+  #doubted(why: string): void {
+    if (this.networkFault === undefined) this.#notStrict(why)
+  }
+
   #notStrict(why: string): void {
     if (!this.oracle.isStrict) return
+    if (this.networkFault !== undefined) this.count('network fault beyond a limit')
     this.oracle.isStrict = false
     this.log(`the strict checks are off from here on: ${why}`)
   }

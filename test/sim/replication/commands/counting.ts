@@ -73,7 +73,7 @@ export class Counting {
     const { plan, oracle, clients, running, seedNames } = this.#world
     // A client may never find a fleet whose seed nodes have all left for good.
     const isReachable = running.some(({ name }) => seedNames.includes(name))
-    const isGentle = plan.faults.every(({ type }) => gentle.has(type))
+    const isGentle = this.#hasStayedStrict || plan.faults.every(({ type }) => gentle.has(type))
     // The final reads of all keys can exceed a small limit on waiting commands, if they go through one node. They have
     // ended when this read times out, so a second one must succeed.
     const mayBeShed = plan.hasOneAddress === true && (replicationSettings(plan).waitingMax as number) < plan.keys
@@ -91,6 +91,12 @@ export class Counting {
       })
     }
     for (const [name, count] of this.#counts) read(name, count, mayBeShed)
+  }
+
+  /** Whether the strict checks have stayed on through the plan's network fault. */
+  get #hasStayedStrict(): boolean {
+    const { networkFault, oracle } = this.#world
+    return networkFault !== undefined && oracle.isStrict && oracle.healedAt < 0
   }
 
   #one(name: string, by: number): void {

@@ -1,0 +1,106 @@
+/**
+ * Plans with one network fault: a machine is cut off from everybody, or one link between two nodes is broken. No client
+ * is on the isolated side. The strict checks stay on through such a fault, until one of the limits in `limitOnReaching`
+ * applies.
+ */
+import { isGone } from '@ringhold/sdk/internal/membership'
+import type { Fault, Plan } from './plan.ts'
+import type { SimNode } from './sim-node.ts'
+import { between, integerBetween, oneOf, type Random, type Range, streamOf } from './streams.ts'
+import type { World } from './world.ts'
+
+export type NetworkFault = Extract<Fault, { type: 'outage' | 'link' }>
+
+/** For each node, the number of its machine. Nodes in containers do not know their machines, and have no layout. */
+const layouts: readonly (readonly number[])[] = [
+  [1, 2],
+  [1, 2, 3],
+  [1, 2, 3],
+  [1, 1, 2],
+  [1, 2, 3, 4],
+  [1, 1, 2, 2],
+  [1, 1, 2, 3],
+  [1, 1, 2, 3],
+  [1, 2, 3, 4, 5],
+  [1, 1, 2, 2, 3],
+]
+
+/** Returns the plan's fault if it is a single network fault. */
+export function networkFaultOf({ faults: [fault, ...others] }: Plan): NetworkFault | undefined {
+  return others.length === 0 && (fault?.type === 'outage' || fault?.type === 'link') ? fault : undefined
+}
+
+/** Returns a node's zone, which is its machine, as with the default settings. */
+export function zoneOf({ machines }: Plan, name: string): string {
+  const machine = machines?.[Number(name.slice('node-'.length)) - 1]
+  return machine === undefined ? '' : `machine-${machine}`
+}
+
+/** Returns whether two nodes run on one machine. */
+export function areTogether(plan: Plan, a: string, b: string): boolean {
+  return a === b || (zoneOf(plan, a) !== '' && zoneOf(plan, a) === zoneOf(plan, b))
+}
+
+/**
+ * Returns the limit of docs/guarantees.md that applies once a client has reached this node, if there is one. Where the
+ * isolated nodes stop and the others have all entries, the others may declare them dead without harm.
+ */
+export function limitOnReaching({ plan, running }: World, fault: NetworkFault, node: SimNode): string | undefined {
+  const dead = running.filter(({ name }) => isGone(node.member(name)?.status ?? 'alive'))
+  if (dead.length === 0) return undefined
+  const machines = plan.machines === undefined ? plan.nodes : new Set(plan.machines).size
+  const isIsolated = fault.type === 'outage' && areTogether(plan, node.name, `node-${fault.node}`)
+  const isHarmless = fault.type === 'outage' && !isIsolated && machines > 2 && machines === plan.nodes
+  return isHarmless ? undefined : `${node.name} has declared ${dead[0]?.name} dead ("What falls short", 1)`
+}
+
+export function oneFaultPlanOf(seed: number): Plan {
+  const random = streamOf(seed, 'plan')
+  const machines = oneOf(random, layouts)
+  const nodes = machines.length
+  const hasZones = new Set(machines).size < nodes || random() < 0.7
+  const fault = networkFault(random, nodes)
+  return {
+    seed,
+    nodes,
+    ...(hasZones && { machines }),
+    seedsKnown: nodes,
+    copies: oneOf(random, [2, 2, 2, 3]),
+    keys: oneOf(random, [20, 40]),
+    clients: 3,
+    gapMs: oneOf(random, [6, 10]),
+    latencyMs: oneOf<Range>(random, [
+      [0.2, 1],
+      [0.5, 3],
+      [2, 20],
+    ]),
+    ordered: true,
+    duplicates: 0,
+    expiring: oneOf(random, [0, 0.1]),
+    tombstoneGraceMs: 180_000,
+    ...(random() < 0.3 && { clears: true }),
+    ...(random() < 0.3 && { hasTickets: true, hasCollections: true, hasTypedCalls: true }),
+    ...(random() < 0.5 && { hasRedisClient: true }),
+    ...(random() < 0.1 && { hasOneAddress: true }),
+    ...(random() < 0.9 && { hedgeAfterMs: oneOf(random, [1, 50, 50]) }),
+    chaosMs: fault.at + fault.ms + 4_000,
+    faults: [fault],
+  }
+}
+
+function networkFault(random: Random, nodes: number): NetworkFault {
+  const at = integerBetween(random, [1_500, 3_000])
+  const node = integerBetween(random, [1, nodes])
+  // The first range is around the time at which a node stops and a replica takes over.
+  const range = oneOf<Range>(random, [
+    [400, 1_500],
+    [1_500, 3_500],
+    [1_500, 3_500],
+    [3_500, 12_000],
+  ])
+  const ms = Math.round(between(random, range))
+  if (random() < 0.65) return { type: 'outage', at, node, ms }
+  const peer = 1 + ((node - 1 + integerBetween(random, [1, nodes - 1])) % nodes)
+  // Without a third node, a refused connection cannot be told from a crash ("What falls short", 1).
+  return { type: 'link', at, node, peer, ms, ...(nodes > 2 && random() < 0.4 && { rejects: true }) }
+}
