@@ -11,7 +11,7 @@ function probe(fleet: SimFleet): number | undefined {
 
 test('a paused member is found unresponsive after one probe timeout, without becoming a suspect', async (t) => {
   underSeeds(t, 20, (seed, say) => {
-    const fleet = runningFleet(five.slice(0, 2 + (seed % 4)), { seed })
+    const fleet = runningFleet(five.slice(0, 3 + (seed % 3)), { seed })
     fleet.process('node-2').freeze()
     const ms = probe(fleet)
     t.ok(ms !== undefined && ms >= 950 && ms <= 1_200, say(`found after ${ms} ms`))

@@ -35,7 +35,7 @@ function sum(processes: readonly SimProcess[], figure: (process: SimProcess) => 
 test(`membership at scale (SIM_SEED=${seed})`, async (t) => {
   const rates = new Map<number, number>()
   for (const members of [few, many]) {
-    const fleet = warmFleet(members, { seed })
+    const fleet = warmFleet(members, { seed, zoneOf: (name) => `zone-${Number(name.slice(-4)) % 3}` })
     fleet.onView = () => {}
     fleet.run(2_500)
     const rate = bytesPerSecond(fleet, 3)
@@ -60,6 +60,8 @@ test(`membership at scale (SIM_SEED=${seed})`, async (t) => {
     t.ok(largest <= messageBytesMax, `${members} members: the largest message has ${largest} bytes`)
     const wrong = fleet.processes.filter((process) => process.happened('declared-dead').length > 0)
     t.same(wrong, [], `${members} members: no other node was declared dead`)
+    const stopped = fleet.processes.flatMap((process) => (process.happened('cut-off').length > 0 ? process.name : []))
+    t.same(stopped, [], `${members} members: no node has stopped as cut off`)
   }
   const growth = (rates.get(many) ?? 0) / (rates.get(few) ?? 0)
   t.ok(growth <= 3, `bytes per node and second at ${many} are ${growth.toFixed(2)} × those at ${few}`)

@@ -22,11 +22,11 @@ import { entriesOf, Handover, type HandoverEnd, type LeaveSettings } from './rep
 
 export type EffectOnReplication = Extract<
   MembershipEffect,
-  { type: 'view' | 'found-fleet' | 'woke' | 'unresponsive' | 'drop-entries' }
+  { type: 'view' | 'found-fleet' | 'woke' | 'cut-off' | 'unresponsive' | 'crashed' | 'unreached-by' | 'drop-entries' }
 >
 
 export type EffectOnMembership =
-  | Extract<ReplicationEffect, { type: 'suspect-ring' | 'probe' | 'filled' | 'prepare-ring' }>
+  | Extract<ReplicationEffect, { type: 'suspect-ring' | 'probe' | 'probe-refusing' | 'filled' | 'prepare-ring' }>
   /** The driver reports that a replication request to this member has failed. */
   | { readonly type: 'request-failed'; readonly member: string }
 
@@ -45,7 +45,7 @@ export type LeaveStep =
   | { readonly type: 'end'; readonly end: HandoverEnd; readonly ms: number }
 
 export interface NodeCoreOptions {
-  readonly engine: Omit<ReplicationEngineOptions, 'readiness'>
+  readonly engine: Omit<ReplicationEngineOptions, 'readiness' | 'mayBeCutOffSince'>
   /** Reports for how long the machine may have been suspended, until the membership has been notified. */
   readonly clock: { readonly suspectedPauseMs: number }
   readonly parts?: PartsFactory
@@ -78,12 +78,15 @@ export class NodeCore {
     this.#options = options
     this.#name = engine.self
     this.rings = new RingOfView(engine.fleet, ringOf)
-    this.engine = new ReplicationEngine({ ...engine, readiness: (now) => this.readiness(now) }, parts)
+    const readiness = (now: number): Readiness => this.readiness(now)
+    const mayBeCutOffSince = (since: number): boolean => this.#membership?.mayBeCutOffSince(since) === true
+    this.engine = new ReplicationEngine({ ...engine, readiness, mayBeCutOffSince }, parts)
   }
 
   /** Creates the membership. This is a step of its own, because a node knows its URLs only when it listens. */
   createMembership(options: MembershipOptions): Membership {
-    this.#membership = new Membership(options)
+    const hasContactSince = (member: string, since: number): boolean => this.engine.hasContactSince(member, since)
+    this.#membership = new Membership({ ...options, hasContactSince })
     return this.#membership
   }
 
@@ -143,6 +146,12 @@ export class NodeCore {
         return engine.woke(moment)
       case 'unresponsive':
         return engine.unresponsive(effect.member, effect.since, moment)
+      case 'cut-off':
+        return engine.cutOff(moment)
+      case 'crashed':
+        return engine.crashed(effect.member, effect.since, moment)
+      case 'unreached-by':
+        return engine.unreachedBy(effect.member, moment)
       case 'drop-entries':
         return engine.dropEverything(moment)
     }
@@ -159,6 +168,8 @@ export class NodeCore {
       }
       case 'probe':
         return membership.probeSilent(effect.member, now())
+      case 'probe-refusing':
+        return membership.probeRefusing(effect.member, now())
       case 'filled':
         return membership.enterRing(now())
       case 'prepare-ring':

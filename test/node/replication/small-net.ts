@@ -123,7 +123,11 @@ export class SmallNode {
   readonly engine: ReplicationEngine
   readonly counters = newCounters()
   readiness: Readiness = 'yes'
+  /** Whether membership reports that the node has heard no peer lately. */
+  mayBeCutOff = false
   incarnation = 1
+  /** The ID of the process. By default, a node that replaces another has the same one. */
+  instance: string
   /** How far this node's wall clock is ahead of the correct time. */
   aheadMs = 0
   /** While true, the node refuses connections and does not tick. */
@@ -147,6 +151,7 @@ export class SmallNode {
   constructor(net: SmallNet, name: string, storeMemory: StoreMemory) {
     this.#net = net
     this.name = name
+    this.instance = name
     const { copies = 2, settings, memory, budgets, parts = stubParts } = net.options
     this.store = new ByteStore({ ...storeMemory, secret: [0x5ec1e7, 0x0f1e1d], now: 0, budgets })
     this.#rings = new RingOfView({ seed, copies }, ringOf)
@@ -160,6 +165,7 @@ export class SmallNode {
       operate,
       random: () => 0.5,
       readiness: () => this.readiness,
+      mayBeCutOffSince: () => this.mayBeCutOff,
       ...(memory && { memory }),
     }
     this.engine = new ReplicationEngine(settings === undefined ? options : { ...options, settings }, parts)
@@ -244,9 +250,17 @@ export class SmallNode {
       else if (effect.type === 'filled') this.isFilled = true
       else if (effect.type === 'prepare-ring') this.preparedWithout.push(effect.without)
       else if (effect.type === 'probe') this.probed.push(effect.member)
+      else if (effect.type === 'probe-refusing') this.#checkRefusal(effect.member)
       else if (effect.type === 'drain')
         this.#net.later(0, () => this.perform(this.engine.drained(!this.hasBacklog, this.moment)))
     }
+  }
+
+  /** Plays the witnesses, which reach a member unless it is down. */
+  #checkRefusal(member: string): void {
+    const since = this.#net.now
+    if (this.#net.nodes.get(member)?.isDown !== false)
+      this.#net.later(0, () => this.perform(this.engine.crashed(member, since, this.moment)))
   }
 
   #ask({ id, to, envelope, request: given }: ReplicationEffect & { type: 'request' }): void {
@@ -288,8 +302,8 @@ export class SmallNode {
 
   #memberOf(name: string, status: Status): Member {
     const urls = { client: `http://${name}`, peer: `http://${name}` }
-    const incarnation = this.#net.nodes.get(name)?.incarnation ?? 1
-    return { name, urls, incarnation, status, zone: '', weight: 1, instance: name }
+    const { incarnation = 1, instance = name } = this.#net.nodes.get(name) ?? {}
+    return { name, urls, incarnation, status, zone: '', weight: 1, instance }
   }
 }
 

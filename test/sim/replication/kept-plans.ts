@@ -30,6 +30,10 @@ export const typedFailover = 'a coordinator crashes while clients use its counte
 export const patchedFailover = 'replicas lose the bases of patches, and coordinators crash while writes share a draft'
 export const slowFetch = 'a node crashes, and the new replicas take seconds to fetch large values'
 export const emptyReplica = 'a replica restarts empty while its coordinator pauses briefly'
+export const shortOutage = 'one of three machines loses its network for two seconds'
+export const outageOfTwo = 'one of two machines with two nodes each loses its network'
+export const brokenLink = 'the link between a coordinator and its replica breaks, and reads are hedged'
+export const rejectedLink = 'a firewall rejects the connections from one node to another'
 
 const lines = readFileSync(new URL('../../../sim/replication/kept-plans.jsonl', import.meta.url), 'utf8').trim()
 

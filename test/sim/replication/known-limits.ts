@@ -3,7 +3,6 @@
  * docs/internals/faults.md describe these limits. Once a limit is fixed, its plan moves to kept-plans.jsonl. If a
  * change of the timing hides a violation, `npm run sim:find -- 'NAME'` searches for another seed that shows it.
  */
-import { retainedBytesFor } from '../../node/replication/bare-parts.ts'
 import type { Plan } from './plan.ts'
 
 export interface KnownLimit {
@@ -89,65 +88,6 @@ export const knownLimits: Readonly<Record<string, KnownLimit>> = {
         ],
       },
     },
-  'a former owner keeps its version floor, which is above an entry from the other side of a partition': {
-    breach: /did not converge after the faults: node-\d has 1 strayTokens/,
-    plan: {
-      seed: 20070470,
-      nodes: 4,
-      seedsKnown: 1,
-      copies: 3,
-      keys: 6,
-      clients: 3,
-      gapMs: 20,
-      latencyMs: [0.5, 3],
-      ordered: false,
-      duplicates: 0,
-      expiring: 0.1,
-      tombstoneGraceMs: 180000,
-      hedgeAfterMs: 1,
-      limits: {
-        bytesMax: 262144,
-        budgets: { tombstoneBytesMax: 1500, tagRecordsMax: 128, expiredVersionBytesMax: 704 },
-        settings: {
-          waitingBytesMax: 2000000,
-          dedupWritesMax: 64,
-          retainedBytesMax: retainedBytesFor(1000),
-        },
-      },
-      chaosMs: 22000,
-      faults: [
-        { type: 'leave', at: 700, node: 1, ms: 60000 },
-        { type: 'join', at: 2789, nodes: [5, 6] },
-        { type: 'split', at: 3000, side: [2, 4], ways: 'both', ms: 13000 },
-      ],
-    },
-  },
-  'a write runs on a slow coordinator, and its retry runs on the replica that has taken over': {
-    breach: /and again by the same command/,
-    plan: {
-      seed: 7,
-      nodes: 3,
-      seedsKnown: 3,
-      copies: 2,
-      keys: 20,
-      clients: 3,
-      gapMs: 6,
-      latencyMs: [0.2, 1],
-      ordered: true,
-      duplicates: 0,
-      expiring: 0,
-      tombstoneGraceMs: 60000,
-      hasRedisClient: true,
-      hedgeAfterMs: 1,
-      chaosMs: 14500,
-      faults: [
-        { type: 'slow', at: 2500, ms: 902, node: 1, latencyMs: [300, 1500] },
-        { type: 'slow', at: 5500, ms: 902, node: 2, latencyMs: [300, 1500] },
-        { type: 'slow', at: 8500, ms: 902, node: 3, latencyMs: [300, 1500] },
-        { type: 'slow', at: 11500, ms: 902, node: 1, latencyMs: [300, 1500] },
-      ],
-    },
-  },
   'a write runs on one side of a partition, and its retry reaches the coordinator of the other as the partition heals':
     {
       breach: /and again by the same command/,

@@ -41,6 +41,12 @@ export function areTogether(plan: Plan, a: string, b: string): boolean {
   return a === b || (zoneOf(plan, a) !== '' && zoneOf(plan, a) === zoneOf(plan, b))
 }
 
+/** Returns whether a node is on the machine that a plan's only fault cuts off. */
+export function isIsolated(plan: Plan, { name }: SimNode): boolean {
+  const fault = networkFaultOf(plan)
+  return fault?.type === 'outage' && areTogether(plan, name, `node-${fault.node}`)
+}
+
 /**
  * Returns the limit of docs/guarantees.md that applies once a client has reached this node, if there is one. Where the
  * isolated nodes stop and the others have all entries, the others may declare them dead without harm.
@@ -49,8 +55,7 @@ export function limitOnReaching({ plan, running }: World, fault: NetworkFault, n
   const dead = running.filter(({ name }) => isGone(node.member(name)?.status ?? 'alive'))
   if (dead.length === 0) return undefined
   const machines = plan.machines === undefined ? plan.nodes : new Set(plan.machines).size
-  const isIsolated = fault.type === 'outage' && areTogether(plan, node.name, `node-${fault.node}`)
-  const isHarmless = fault.type === 'outage' && !isIsolated && machines > 2 && machines === plan.nodes
+  const isHarmless = fault.type === 'outage' && !isIsolated(plan, node) && machines > 2 && machines === plan.nodes
   return isHarmless ? undefined : `${node.name} has declared ${dead[0]?.name} dead ("What falls short", 1)`
 }
 
@@ -83,6 +88,7 @@ export function oneFaultPlanOf(seed: number): Plan {
     ...(random() < 0.5 && { hasRedisClient: true }),
     ...(random() < 0.1 && { hasOneAddress: true }),
     ...(random() < 0.9 && { hedgeAfterMs: oneOf(random, [1, 50, 50]) }),
+    ...(random() < 0.3 && { hasPlainCaller: true }),
     chaosMs: fault.at + fault.ms + 4_000,
     faults: [fault],
   }

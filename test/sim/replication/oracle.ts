@@ -93,6 +93,8 @@ export interface OracleOptions {
   readonly coordinatorBeside: (node: SimNode, token: number) => SimNode | undefined
   /** If set, a hedged read must also see the writes that were acknowledged with fewer copies this long before it. */
   readonly hedgedLagMs: number | undefined
+  /** Returns whether a node is on the machine that the plan's only fault cuts off. */
+  readonly isIsolated: (node: SimNode) => boolean
   /** Returns whether a node that is up considers this one dead, or has taken over the token during its pause. */
   readonly isReplaced: (node: SimNode, token: number) => boolean
   /** Called when a node acknowledges a write to which it has assigned the version. */
@@ -133,6 +135,7 @@ export class Oracle {
   readonly #stampedAt = new Map<number, number>()
   readonly #now: () => number
   readonly #copies: number
+  readonly #isIsolated: (node: SimNode) => boolean
   readonly #hedgedLagMs: number | undefined
   /** The writes with too few copies that hedged reads need not see yet, oldest first. */
   readonly #incomplete: { readonly history: History; readonly version: number; readonly dueAt: number }[] = []
@@ -145,6 +148,7 @@ export class Oracle {
 
   constructor(keys: readonly SimKey[], options: OracleOptions) {
     const { now, copies, note, coordinatorBeside, isReplaced, onAcknowledged, highestFloor, highestDropped } = options
+    this.#isIsolated = options.isIsolated
     this.#hedgedLagMs = options.hedgedLagMs
     this.#highestDropped = highestDropped
     this.#highestFloor = highestFloor
@@ -244,7 +248,10 @@ export class Oracle {
     if ((this.isStrict || !write.isForwarded) && lateMs > toleranceMs) {
       this.breach(`${history.key.name} at ${version} started ${Math.round(lateMs)} ms after its deadline`)
     }
-    const { version: before } = write
+    // A run that never left a machine without network has had no effect, as the checks of the results confirm.
+    const first = history.issued.get(write.version ?? 0)
+    const isUnseen = first?.isAcknowledged === false && [...first.heldBy].every(this.#isIsolated)
+    const before = isUnseen ? undefined : write.version
     if (this.isStrict && before !== undefined && before !== version && !mayRunAgain(history, write, before)) {
       this.breach(`${history.key.name} was written at ${before} and ${version} by one command`)
     }

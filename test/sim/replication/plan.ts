@@ -402,10 +402,7 @@ function faultDurationMs(random: Random): number {
   )
 }
 
-export function faultOf(
-  random: Random,
-  { type, at, nodes }: { type: Kind; at: number; nodes: number },
-): Fault {
+export function faultOf(random: Random, { type, at, nodes }: { type: Kind; at: number; nodes: number }): Fault {
   const node = integerBetween(random, [1, nodes])
   const ms = faultDurationMs(random)
   const client = integerBetween(random, [1, 3])

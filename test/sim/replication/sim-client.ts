@@ -34,7 +34,7 @@ export type Ending = Outcome | { readonly type: 'failed'; readonly executed: 'no
 export const callTimeoutMs = 2_500
 /** When the SDK reports a silent node to a replica, and when it gives up on its connection to that node. */
 const reportSilentMs = 120
-const closeSilentMs = 1_100
+export const closeSilentMs = 1_100
 const attemptsOfRefresh = 3
 const checkIntervalMs = 5_000
 const refreshIntervalMs = 100

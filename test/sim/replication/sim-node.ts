@@ -199,6 +199,9 @@ export class SimNode implements Server {
     const onRingChanged = (before: Ring) => this.#ringChanged(before)
     this.core = new NodeCore({ engine, clock: { suspectedPauseMs: 0 }, parts, ringOf, onRingChanged })
     this.engine = this.core.engine
+    const seeds = deployment.seeds ?? world.seeds.filter((url) => url !== this.url)
+    // The first node of a new fleet skips the wait for members that list it.
+    const isFirst = world.now === 0 && seeds.length === 0
     this.membership = this.core.createMembership({
       self: {
         name,
@@ -208,8 +211,8 @@ export class SimNode implements Server {
         instance: this.instance,
       },
       fleet: { name: fleetName, copies: plan.copies },
-      seeds: deployment.seeds ?? world.seeds.filter((url) => url !== this.url),
-      joinTimeoutMs: deployment.joinTimeoutMs ?? 60_000,
+      seeds,
+      joinTimeoutMs: isFirst ? 0 : (deployment.joinTimeoutMs ?? 60_000),
       settings: membershipSettings(plan),
       random,
     })

@@ -21,7 +21,7 @@ import { Joins } from './joins.ts'
 import { cacheName, keysOf, type SimKey } from './keys.ts'
 import { LocalClock } from './local-clock.ts'
 import { Network, retransmitMsMax } from './network.ts'
-import { limitOnReaching, type NetworkFault, networkFaultOf } from './one-fault.ts'
+import { isIsolated, limitOnReaching, type NetworkFault, networkFaultOf } from './one-fault.ts'
 import { Oracle } from './oracle.ts'
 import { Overlaps } from './overlaps.ts'
 import type { Plan } from './plan.ts'
@@ -118,6 +118,7 @@ export class World {
       },
       // Only a third node can tell a replica that it is missing writes ("Hedged reads" in the guarantees).
       hedgedLagMs: this.networkFault?.type === 'link' && plan.nodes > 2 ? hedgedLagMs : undefined,
+      isIsolated: (node) => isIsolated(plan, node),
       isReplaced: (node, token) =>
         this.running.some(
           ({ condition, membership, engine }) =>
@@ -294,6 +295,8 @@ export class World {
     this.#wrong.set(node, wrong)
     this.#present.set(node, present)
     for (const name of new Set([...(before ?? []), ...wrong])) this.coordination.noteFault(node.name, name)
+    // The commands of clients are waiting at every node that they can reach.
+    if (!isIsolated(this.plan, node)) this.reached(node)
     if (wrong.size > 0) this.#doubted(`${node.name} wrongly suspects ${[...wrong].join(', ')} or considers them gone`)
   }
 

@@ -94,6 +94,11 @@ export class Disseminator {
     if (sent) this.#busy.add(name)
   }
 
+  /** Exchanges gossip with a member now, unless a gossip request to it is in flight. */
+  contactIfIdle(name: string): void {
+    if (!this.#busy.has(name)) this.contact(name)
+  }
+
   #round(): void {
     const core = this.#core
     core.heartbeat++

@@ -34,6 +34,12 @@ export type MembershipEffect =
    * change the member's status.
    */
   | { readonly type: 'unresponsive'; readonly member: string; readonly since: number }
+  /** A member has refused a connection at the time `since`, and no other node has reached it. Its status is unchanged. */
+  | { readonly type: 'crashed'; readonly member: string; readonly since: number }
+  /** A member gets no reply from this node, so this node may be missing its writes. */
+  | { readonly type: 'unreached-by'; readonly member: string }
+  /** This node has heard no peer for so long that its replicas may take over its ring tokens. See cut-off.ts. */
+  | { readonly type: 'cut-off' }
   /** The process resumed after a pause of the given length. Other nodes may have taken over its ring tokens. */
   | { readonly type: 'woke'; readonly pausedMs: number }
   /**

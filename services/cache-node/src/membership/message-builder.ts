@@ -82,7 +82,7 @@ export class MessageBuilder {
    * Builds a regular gossip message for the member `to`. The records of the members in `lead` go before all queued
    * broadcasts.
    */
-  gossip(to: string, lead: Iterable<string> = [], extra?: Pick<Gossip, 'rival' | 'to'>): Gossip {
+  gossip(to: string, lead: Iterable<string> = [], extra?: Pick<Gossip, 'rival' | 'to' | 'askedBy'>): Gossip {
     const { broadcasts, settings, liveCount, self } = this.#core
     const draft = new MessageDraft(this.#emptyBytes() + (extra ? jsonBytes(extra) : 0))
     this.#addFalseDeathNotice(draft, to)

@@ -134,9 +134,11 @@ export class IndirectProber {
     }
     this.#inFlight++
     const ownDeadlineMs = Math.min(deadlineMsMax, deadlineMs * shareOfDeadline)
+    // In a link test, a node requests a probe of itself.
+    const asked = probe.from.name === target.name ? undefined : { askedBy: probe.from.name }
     const message = seniority
       ? { ...this.#builder.bare(), seniority }
-      : this.#builder.gossip(target.name, [target.name, ...this.#joiningPeersFor(probe)])
+      : this.#builder.gossip(target.name, [target.name, ...this.#joiningPeersFor(probe)], asked)
     const sent = this.#core.send(target.peer, message, done, ownDeadlineMs)
     if (!sent) {
       this.#inFlight--

@@ -1,30 +1,43 @@
 /**
- * Checks within one probe timeout whether a member has stopped responding, by sending the direct and the indirect
- * probes together. A replica uses the result to take over writes long before the member becomes a suspect.
+ * Checks within one probe timeout whether a member has stopped serving, by sending the direct and the indirect probes
+ * together. A replica needs that result to take over writes before the member is declared dead.
+ *
+ * A silent member is either paused or cut off, and notices both (see cut-off.ts), if two conditions hold:
+ *
+ * - A witness finds it silent too. Otherwise one link may be broken, or this node may be the one that is cut off. If the
+ *   fleet has several zones, the witness must be outside this node's zone, which may be one machine.
+ * - The silence lasts for `cutOffAfterMs`. One probe does not show that, because TCP retransmits it with a growing
+ *   backoff, so a second one follows after that time.
+ *
+ * A member that refuses connections has crashed, unless another node reaches it. A firewall then rejects one link.
  *
  * The result changes no status and is not gossiped, so a short pause costs the member neither a new incarnation nor its
  * place on the ring. The failure detector (detector.ts) runs independently.
  */
 import type { Member } from '@ringhold/sdk/internal/membership'
 import type { MembershipCore } from './core.ts'
+import { peersAcrossZones, zonesOf } from './cut-off.ts'
 import { type ExchangeOutcome, probeFailureOf } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
 import type { PeerMessage, ProbeOutcome } from './messages/message.ts'
-import { sample } from './peer-order.ts'
+import { cutOffAfterMs } from './settings.ts'
 
 interface QuickProbe {
   readonly name: string
   readonly since: number
+  /** The awake time at which the second direct probe is due. It is infinite once that probe has been sent. */
+  repeatAt: number
   /** The number of probes of this member that are still waiting for a reply or a timeout. */
   pending: number
-  /** How many more indirect probes must time out before the member counts as unresponsive. */
-  witnessesNeeded: number
+  hasWitness: boolean
 }
 
 export class QuickProbes {
   readonly #core: MembershipCore
   readonly #builder: MessageBuilder
   readonly #running = new Map<string, QuickProbe>()
+  /** The members whose refusal of a connection is being checked. */
+  readonly #refusing = new Set<string>()
 
   constructor(core: MembershipCore, builder: MessageBuilder) {
     this.#core = core
@@ -36,47 +49,80 @@ export class QuickProbes {
    * node is itself so slow that timeouts would be unreliable.
    */
   begin(name: string): void {
-    const { memberList, settings, health, random, now, self, liveCount } = this.#core
+    const core = this.#core
+    const { memberList, settings, health, now, awake, self } = core
     const member = memberList.livePeer(name)
     if (!member || health.multiplier > 1 || this.#running.has(name) || this.#running.size >= settings.probeRoundsMax)
       return
-    const probe: QuickProbe = { name, since: now, pending: 0, witnessesNeeded: liveCount > 2 ? 1 : 0 }
+    const repeatAt = awake + cutOffAfterMs(settings)
+    const probe: QuickProbe = { name, since: now, repeatAt, pending: 1, hasWitness: false }
+    const onDirect = (outcome: ExchangeOutcome): void => this.#count(probe, directResultOf(outcome) !== 'silent')
+    if (!this.#send(member, this.#builder.gossip(name), onDirect)) return
     this.#running.set(name, probe)
-    if (!this.#send(probe, member, this.#builder.gossip(name))) {
-      this.#running.delete(name)
-      return
-    }
-    const accept = (relay: string): boolean =>
-      relay !== name && relay !== self.name && memberList.livePeer(relay)?.status === 'alive'
-    for (const relay of sample([...memberList.live], settings.indirectProbeCount, { random, accept }))
-      this.#send(probe, memberList.livePeer(relay) as Member, this.#builder.probe(member))
-  }
-
-  #send(probe: QuickProbe, to: Member, message: PeerMessage): boolean {
-    const isDirect = to.name === probe.name
-    let isCounted = false
-    const isSent = this.#core.send(to.urls.peer, message, (outcome) => {
-      const found = isDirect ? directResultOf(outcome) : indirectResultOf(outcome)
-      // This callback runs again if a reply arrives after the timeout. The probe has been counted by then, so the
-      // second result matters only if it shows that the member is alive.
-      if (isCounted && found !== 'reply') return
-      isCounted = true
-      this.#count(probe, found, isDirect)
+    const hasZones = zonesOf(core).size > 1
+    probe.pending += this.#askWitnesses(member, (found, { zone }) => {
+      probe.hasWitness ||= found === 'silent' && !(hasZones && zone === self.zone)
+      // A refusal means a crash rather than a stall, and the main failure detector handles crashes at once.
+      this.#count(probe, found === 'reply' || found === 'refused')
     })
-    if (isSent) probe.pending++
-    return isSent
   }
 
-  #count(probe: QuickProbe, found: ProbeOutcome, isDirect: boolean): void {
+  /** Reports a member that has refused a connection as crashed, unless another node reaches it. */
+  checkRefusal(name: string): void {
+    const { memberList, effects, now: since } = this.#core
+    const member = memberList.livePeer(name)
+    if (!member || this.#refusing.has(name)) return
+    let isReached = false
+    let pending = this.#askWitnesses(member, (found) => {
+      isReached ||= found === 'reply'
+      if (--pending === 0) end()
+    })
+    const end = (): void => {
+      this.#refusing.delete(name)
+      if (!isReached) effects.push({ type: 'crashed', member: name, since })
+    }
+    this.#refusing.add(name)
+    if (pending === 0) end()
+  }
+
+  /** Ends the probes of a member from which a message has arrived, if only after a probe's timeout. */
+  received({ name }: Member): void {
+    if (this.#running.size > 0) this.#running.delete(name)
+  }
+
+  tick(): void {
+    const { memberList, awake } = this.#core
+    for (const probe of this.#running.values()) {
+      if (awake < probe.repeatAt) continue
+      probe.repeatAt = Number.POSITIVE_INFINITY
+      const member = memberList.livePeer(probe.name)
+      const isSent = member !== undefined && this.#send(member, this.#builder.gossip(probe.name), () => {})
+      if (!isSent) this.#running.delete(probe.name)
+    }
+  }
+
+  /** Asks a few nodes to probe a member, and returns their number. `done` is called once for each of them. */
+  #askWitnesses(member: Member, done: (found: ProbeOutcome, witness: Member) => void): number {
+    const witnesses = peersAcrossZones(this.#core, this.#core.settings.indirectProbeCount, member.name)
+    const ask = (witness: Member): boolean =>
+      this.#send(witness, this.#builder.probe(member), (outcome) => done(indirectResultOf(outcome), witness))
+    return witnesses.filter(ask).length
+  }
+
+  /** Sends a request, and passes on its first outcome. A reply after the timeout is a second one. */
+  #send(to: Member, message: PeerMessage, done: (outcome: ExchangeOutcome) => void): boolean {
+    let isDone = false
+    return this.#core.send(to.urls.peer, message, (outcome) => {
+      if (!isDone) done(outcome)
+      isDone = true
+    })
+  }
+
+  #count(probe: QuickProbe, isRefuted: boolean): void {
     const { name, since } = probe
-    if (this.#running.get(name) !== probe) return
-    if (found === 'silent' && !isDirect) probe.witnessesNeeded--
-    // Stop probing if the member replied, or if the connection was refused. A refusal means a crash rather than a
-    // stall, and the main failure detector handles crashes at once.
-    const isRefuted = found === 'reply' || found === 'refused' || (isDirect && found !== 'silent')
-    if (!isRefuted && --probe.pending > 0) return
+    if (this.#running.get(name) !== probe || (!isRefuted && --probe.pending > 0)) return
     this.#running.delete(name)
-    if (!isRefuted && probe.witnessesNeeded <= 0) this.#core.effects.push({ type: 'unresponsive', member: name, since })
+    if (!isRefuted && probe.hasWitness) this.#core.effects.push({ type: 'unresponsive', member: name, since })
   }
 }
 

@@ -180,6 +180,11 @@ export function settingsOf(chosen: Partial<MembershipSettings> = {}): Membership
   return settings
 }
 
+/** Returns the silence after which a node counts as cut off. It ends before any probe of that node can have timed out. */
+export function cutOffAfterMs(settings: MembershipSettings): number {
+  return 0.8 * settings.probeTimeoutMs
+}
+
 /** Returns how many times a node transmits each broadcast in a fleet with the given number of live members. */
 export function retransmitLimit(settings: MembershipSettings, members: number): number {
   return settings.retransmitFactor * Math.ceil(Math.log2(members + 1))

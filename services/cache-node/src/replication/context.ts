@@ -192,6 +192,8 @@ export type ReplicationEffect =
   | { readonly type: 'suspect-ring'; readonly member: string }
   /** Probe this member, because it has left requests unanswered. Call `unresponsive()` if no probe gets a reply. */
   | { readonly type: 'probe'; readonly member: string }
+  /** Ask other nodes to probe this member, because it has refused a connection. Call `crashed()` if none reaches it. */
+  | { readonly type: 'probe-refusing'; readonly member: string }
   /** Pass the peer requests that have already reached this machine to `receive()`, and then call `drained()`. */
   | { readonly type: 'drain' }
   /** Call `rested(step)` after this time, because the next tick could come much later. */

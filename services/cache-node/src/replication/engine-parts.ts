@@ -47,6 +47,8 @@ export interface ReplicationEngineOptions {
   /** Returns a random number in [0, 1). */
   readonly random: () => number
   readonly readiness: (now: number) => Readiness
+  /** Returns whether this node has heard no peer since a time, and may soon count as cut off. Default: always false. */
+  readonly mayBeCutOffSince?: (since: number) => boolean
   /** Allocates buffers for large writes that are waiting for replicas. Default: garbage-collected memory. */
   readonly memory?: RecordMemory
   /** Runs an operation's program on one key's entry (see commands/operation.ts). */
@@ -70,9 +72,9 @@ export type EngineParts = Readonly<ReturnType<typeof engineParts>>
 export function engineParts(options: ReplicationEngineOptions, parts: PartsFactory, callbacks: EngineCallbacks) {
   const { isReady, execute, tryExecute, onFenceLifted } = callbacks
   const { self, fleet, store, clock, counters, random, readiness, limits, memory = heapMemory } = options
-  const { operate, largeCollections } = options
+  const { operate, largeCollections, slowLog, mayBeCutOffSince } = options
   const settings = { ...defaultReplicationSettings, ...options.settings }
-  const base = sharedParts({ self, seed: fleet.seed, store, clock, settings, random, slowLog: options.slowLog })
+  const base = sharedParts({ self, seed: fleet.seed, store, clock, settings, random, slowLog }, mayBeCutOffSince)
   const { context } = base
   const ownership = new Ownership(base)
   const coverage = new Coverage({ ...base, ownership })

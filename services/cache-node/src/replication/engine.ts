@@ -283,6 +283,25 @@ export class ReplicationEngine {
     return this.#end()
   }
 
+  /** Lets this node take over from a member that refused a connection at the time `since`, and that no peer reaches. */
+  crashed(member: string, since: number, moment: Moment): ReplicationEffect[] {
+    this.#begin(moment)
+    this.#roles.crashed(member, since)
+    return this.#end()
+  }
+
+  /** Handles the report that a member gets no reply from this node. */
+  unreachedBy(member: string, moment: Moment): ReplicationEffect[] {
+    this.#begin(moment)
+    this.#parts.peers.unreachedBy(member)
+    return this.#end()
+  }
+
+  /** Returns whether a request or a reply has arrived from a member after the given time. */
+  hasContactSince(member: string, since: number): boolean {
+    return this.#parts.peers.hasContactSince(member, since)
+  }
+
   /**
    * Handles the reply to a request that this node sent, or its failure. Unknown and timed-out request ids are ignored.
    */
@@ -361,6 +380,13 @@ export class ReplicationEngine {
   woke(moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
     this.#roles.woke()
+    return this.#end()
+  }
+
+  /** Handles the loss of this node's network like the end of a pause, because its peers cannot tell the two apart. */
+  cutOff(moment: Moment): ReplicationEffect[] {
+    this.#begin(moment)
+    this.#roles.cutOff()
     return this.#end()
   }
 

@@ -10,6 +10,7 @@
  *
  * Reads for a silent coordinator go to a replica first. An unresponsive coordinator's writes fail over, and an
  * unresponsive replica gets hints. In any state, a failed request also makes this node skip the peer for a moment.
+ * That alone never lets this node take over, because the peer may be serving behind a broken link (see `hasStopped`).
  *
  * Two fields of a member record reveal a restart. The `instance` changes only with a new process. The `incarnation`
  * also changes when a process refutes a suspicion. Such a process may have dropped its entries, so `hasRestarted` and
@@ -28,6 +29,8 @@ const busyProbeGapMs = 1_000
 const unresponsiveMs = 3_000
 /** How long routing skips a peer after a forwarded command found that peer unreachable. */
 const unreachableMs = 250
+/** How long a coordinator gets to withdraw its permit after its requests have begun to arrive again. */
+const withdrawalMs = 1_000
 /** For this long after a dead member returns, this node assumes that the two sides of a partition are still merging. */
 const mergeWindowMs = 60_000
 const never = Number.NEGATIVE_INFINITY
@@ -39,16 +42,25 @@ export class Peer {
   probedAt = never
   isSilent = false
   unresponsiveUntil = never
+  crashedUntil = never
   unreachableAt = never
+  /** Until when this node may be missing the peer's writes unawares. It is infinite while its requests do not arrive. */
+  unreachedUntil = never
   /** When to try replicating to the peer again after a failure, or undefined if it has replied since. */
   writeRetryAt: number | undefined = undefined
+}
+
+/** A dead member's process, with the time and this node's own incarnation when it first saw the member as dead. */
+interface Death {
+  readonly instance: string
+  readonly since: number
+  readonly ownIncarnation: number
 }
 
 export class PeerStates {
   readonly #context: ReplicationContext
   readonly #peers = new Map<string, Peer>()
-  /** For each dead member, the id of its process and the time when this node first saw it as dead. */
-  readonly #dead = new Map<string, { readonly instance: string; readonly since: number }>()
+  readonly #dead = new Map<string, Death>()
   #previousView: View = new Map()
   #returnedAt = never
 
@@ -83,6 +95,17 @@ export class PeerStates {
     if (peer === undefined) return 'responding'
     if (this.#context.now < peer.unresponsiveUntil) return 'unresponsive'
     return peer.isSilent ? 'silent' : 'responding'
+  }
+
+  /** Returns whether a member must have stopped serving, so that this node may take over its ring tokens. */
+  hasStopped(member: string): boolean {
+    const { unresponsiveUntil, crashedUntil } = this.get(member)
+    return this.isAway(member) || this.#context.now < Math.max(unresponsiveUntil, crashedUntil)
+  }
+
+  /** Returns whether a member may have been unable to send this node its writes, and to withdraw its permit. */
+  isUnreachedBy(member: string): boolean {
+    return this.#context.now < (this.#peers.get(member)?.unreachedUntil ?? never)
   }
 
   /** Returns whether a forwarded command failed to reach the member a moment ago. */
@@ -124,8 +147,15 @@ export class PeerStates {
     peer.lastContactAt = this.#context.now
     peer.isSilent = false
     peer.unresponsiveUntil = never
+    peer.crashedUntil = never
     peer.unreachableAt = never
     if (message === 'reply') peer.writeRetryAt = undefined
+    else if (peer.unreachedUntil === Number.POSITIVE_INFINITY) peer.unreachedUntil = this.#context.now + withdrawalMs
+  }
+
+  /** Records that a member's requests do not reach this node. */
+  unreachedBy(member: string): void {
+    if (this.#context.view.has(member)) this.get(member).unreachedUntil = Number.POSITIVE_INFINITY
   }
 
   writeFailed(peer: Peer): void {
@@ -165,6 +195,21 @@ export class PeerStates {
   probesFailed(member: string, since: number): boolean {
     if (this.hasContactSince(member, since)) return false
     this.get(member).unresponsiveUntil = this.#context.now + unresponsiveMs
+    return true
+  }
+
+  /** Asks the membership protocol whether a member that has refused a connection has crashed. */
+  probeRefusing(member: string): void {
+    if (!this.hasStopped(member)) this.#context.effects.push({ type: 'probe-refusing', member })
+  }
+
+  /**
+   * Records that no peer reaches a member that refused a connection at the time `since`. Returns whether the member now
+   * counts as crashed, which it does not if a message has arrived from it in the meantime.
+   */
+  refusalConfirmed(member: string, since: number): boolean {
+    if (this.hasContactSince(member, since)) return false
+    this.get(member).crashedUntil = this.#context.now + unresponsiveMs
     return true
   }
 
@@ -208,23 +253,30 @@ export class PeerStates {
     return this.#context.now - this.#returnedAt < mergeWindowMs
   }
 
-  /** Handles a new view. Returns whether a member that was dead has returned without restarting. */
-  viewChanged(previousView: View): boolean {
-    const { view, now } = this.#context
+  /**
+   * Handles a new view. Returns whether a member that was dead has returned without restarting, and whether this node
+   * has had to refute its own death or suspicion while that member was dead.
+   */
+  viewChanged(previousView: View): { readonly hasReturned: boolean; readonly wasMutual: boolean } {
+    const { view, now, incarnation } = this.#context
     this.#previousView = previousView
     for (const name of this.#peers.keys()) if (!view.has(name)) this.#peers.delete(name)
     let hasReturned = false
-    for (const [name, { instance }] of this.#dead) {
+    let wasMutual = false
+    for (const [name, { instance, ownIncarnation }] of this.#dead) {
       const member = view.get(name)
       if (member?.status === 'dead' && member.instance === instance) continue
       this.#dead.delete(name)
-      hasReturned ||= member?.instance === instance && member.status !== 'left'
+      if (member?.instance !== instance || member.status === 'left') continue
+      hasReturned = true
+      wasMutual ||= incarnation > ownIncarnation
     }
     for (const { name, status, instance } of view.values()) {
-      if (status === 'dead' && !this.#dead.has(name)) this.#dead.set(name, { instance, since: now })
+      if (status === 'dead' && !this.#dead.has(name))
+        this.#dead.set(name, { instance, since: now, ownIncarnation: incarnation })
     }
     if (hasReturned) this.#returnedAt = now
-    return hasReturned
+    return { hasReturned, wasMutual }
   }
 }
 

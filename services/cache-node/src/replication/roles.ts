@@ -53,8 +53,8 @@ export class Roles {
     this.#resumesAll = true
     if (hasRingChanged) this.#ownShareDueAt = 0
     // Update the peers' states first, because the components below need to know which peers have crashed or returned.
-    const hasMemberReturned = peers.viewChanged(viewBefore)
-    completeness.viewChanged(before, hasMemberReturned)
+    const { hasReturned, wasMutual } = peers.viewChanged(viewBefore)
+    completeness.viewChanged(before, hasReturned)
     if (hasRingChanged) this.#parts.coverage.ringChanged(before)
     invalidator.viewChanged()
     urgency.viewChanged()
@@ -68,11 +68,15 @@ export class Roles {
     // The order matters: first stop replicas from answering hedged reads, then give up ring tokens, and only then take
     // over new ones.
     if (hasRingChanged) permits.ringChanged()
-    // A higher incarnation means that peers may have declared this node dead and taken over its tokens.
-    if (isRefuted) this.#releaseAll()
+    // A higher incarnation means that peers may have declared this node dead and taken over its tokens. If it has
+    // claimed them since without asking those peers, because it had declared them dead too, it does so again as they return.
+    const mayBeTakenOver = isRefuted || wasMutual
+    if (mayBeTakenOver) this.#releaseAll()
     if (hasRingChanged) this.#releaseProvisional(before)
-    if (hasRingChanged || isRefuted) claims.restart()
+    if (hasRingChanged || mayBeTakenOver) claims.restart()
     else claims.peersChanged()
+    // A returning member may have executed writes of this node's tokens. The other tokens stay for a regular handover.
+    if (hasReturned) claims.claimAgain(this.#parts.ownership.coordinated, 'all-peers')
     // Rebalancing and repair come last, because they work on the tokens that this node holds now.
     data.sync.ringChanged()
     if (hasRingChanged) data.repair.ringChanged()
@@ -83,6 +87,16 @@ export class Roles {
       this.#parts.rpc.abandonCommands(member)
       this.#resumesAll = true
     }
+  }
+
+  crashed(member: string, since: number): void {
+    if (this.#parts.peers.refusalConfirmed(member, since)) this.#resumesAll = true
+  }
+
+  cutOff(): void {
+    const { peers } = this.#parts
+    for (const member of peers.live) peers.unreachedBy(member)
+    this.woke()
   }
 
   woke(): void {

@@ -5,6 +5,9 @@
  * A request never times out before it has been sent, even if the process was paused. A timeout would free the request's
  * buffer for reuse while the request is still queued.
  *
+ * A replicated write does not time out while this node may be cut off. It would be acknowledged with one copy, its reply
+ * would arrive when the network returns, and the replica may have taken over without it by then.
+ *
  * A read of a peer's data fails if the incarnation in the reply differs from the membership view. The peer may
  * have restarted and be empty.
  */
@@ -42,24 +45,31 @@ function timeoutFactorOf({ type }: PeerRequest): number {
 /** How many timed-out requests are remembered, so that their late replies can still be measured. */
 const overdueKept = 256
 
+/** Messages that were already on their way can arrive this long after a node has lost its network. */
+const lastArrivalMs = 100
+
 export const failed: RpcResult = { type: 'failed' }
 
 export interface PeerRpcOptions {
   readonly context: ReplicationContext
   readonly peers: PeerStates
+  /** Returns whether this node has heard no peer since a time, and may soon count as cut off. Default: always false. */
+  readonly mayBeCutOffSince?: ((since: number) => boolean) | undefined
 }
 
 export class PeerRpc {
   readonly roundTrips = new RoundTrips()
   readonly #context: ReplicationContext
   readonly #peers: PeerStates
+  readonly #mayBeCutOffSince: (since: number) => boolean
   readonly #open = new OpenRequests<RpcCall>()
   /** The send times of the most recent timed-out requests, by request id. */
   readonly #overdue = new Map<number, number>()
   #lastId = 0
   #lastSentId = 0
 
-  constructor({ context, peers }: PeerRpcOptions) {
+  constructor({ context, peers, mayBeCutOffSince = () => false }: PeerRpcOptions) {
+    this.#mayBeCutOffSince = mayBeCutOffSince
     this.#context = context
     this.#peers = peers
   }
@@ -156,7 +166,9 @@ export class PeerRpc {
   }
 
   #failOverdue(): void {
-    const due = this.#open.numbers(({ dueAt }, id) => id <= this.#lastSentId && dueAt <= this.#context.now)
+    const isDue = ({ dueAt, request, sentAt }: RpcCall): boolean =>
+      dueAt <= this.#context.now && !(request.type === 'apply' && this.#mayBeCutOffSince(sentAt + lastArrivalMs))
+    const due = this.#open.numbers((call, id) => id <= this.#lastSentId && isDue(call))
     for (const id of due) {
       const call = this.#open.take(id)
       if (call === undefined) continue

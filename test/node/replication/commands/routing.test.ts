@@ -139,7 +139,16 @@ test('a refused connection does not cause a failover if the coordinator has been
   t.match(box.answer, { by: 'a', outcome: { type: 'miss' } })
 })
 
-test('a slow coordinator causes no failover, but a suspect and unresponsive one does', async (t) => {
+test('a replica does not take over from a coordinator that refuses only its connections', async (t) => {
+  const net = fleet(['a', 'b', 'c'])
+  net.fate = ({ from, to }) => (from === 'b' && to === 'a' ? 'refused' : 1)
+  const box = net.node('b').set(net.keyOf('b', ['a', 'b']), 'x')
+  net.run(settings.plainTimeoutMs + 100)
+  t.match(box.answer, { code: 'RINGHOLD_OWNER_UNREACHABLE', executed: 'no' })
+  t.equal(net.node('b').engine.status.tokens.provisional, 0)
+})
+
+test('a silent coordinator causes a failover only if a witness confirms the silence, even if it is a suspect', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   const key = net.keyOf('c', ['a', 'b'])
   net.fate = ({ to }) => (to === 'a' ? 'lost' : 1)
@@ -150,6 +159,10 @@ test('a slow coordinator causes no failover, but a suspect and unresponsive one 
   net.setView({ ...net.all, a: 'suspect' }, ['b', 'c'])
   const again = net.node('c').get(key)
   net.run(900)
+  const b = net.node('b')
+  t.equal(b.engine.status.tokens.provisional, 0)
+  b.perform(b.engine.unresponsive('a', net.now, b.moment))
+  net.run(1_500)
   t.match(again.answer, { outcome: { type: 'miss' } })
   t.equal(net.node('b').engine.status.tokens.provisional, 1)
 })
@@ -257,6 +270,7 @@ test('a forwarded write that the forwarding node executes again after a failover
   net.run(100)
   t.match(second.answer, { by: 'a', outcome: { type: 'replaced' } })
   net.setView({ ...net.all, a: 'suspect' }, ['b', 'c'])
+  b.perform(b.engine.unresponsive('a', net.now, b.moment))
   net.run(1_500)
   t.match(first.answer, { by: 'b', outcome: { copies: 1 } }, 'the replica has taken over')
   t.equal(b.storedValue(key), 'first')

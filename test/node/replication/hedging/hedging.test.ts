@@ -63,6 +63,56 @@ test('a replica that has missed a write declines until it has caught up', async 
   t.equal(hedge(net, b, key), 'new')
 })
 
+test('a replica that its coordinator cannot reach declines until the withdrawal of its permit can have arrived', async (t) => {
+  const { net, a, b, key } = fleet()
+  b.perform(b.engine.unreachedBy('a', b.moment))
+  b.get(key)
+  net.run(2_000)
+  t.equal(hedge(net, b, key), 'held', 'a reply of the coordinator does not show that its requests arrive')
+  a.set(key, 'new')
+  net.run(10)
+  t.equal(hedge(net, b, key), 'held')
+  net.run(1_000)
+  t.equal(hedge(net, b, key), 'new')
+})
+
+test('a coordinator that is cut off acknowledges no write, and builds on the value of its replica afterwards', async (t) => {
+  const { net, a, b, key } = fleet()
+  net.fate = ({ from, to }) => (from === 'a' || to === 'a' ? 'lost' : 1)
+  a.mayBeCutOff = true
+  const inFlight = a.set(key, 'unreplicated')
+  net.run(800)
+  t.equal(inFlight.answer, undefined)
+  a.mayBeCutOff = false
+  a.perform(a.engine.cutOff(a.moment))
+  b.perform(b.engine.unresponsive('a', net.now, b.moment))
+  const write = b.set(key, 'new')
+  net.run(500)
+  t.match(inFlight.answer, { code: 'RINGHOLD_OWNER_TIMEOUT', executed: 'unknown' })
+  t.match(write.answer, { by: 'b' })
+  net.fate = () => 1
+  const read = a.get(key)
+  net.run(1_500)
+  t.equal(textOf(read.answer), 'new')
+})
+
+test('a node that has declared its peers dead claims its ring tokens again when they return', async (t) => {
+  const { net, a, b, key } = fleet()
+  net.fate = ({ from, to }) => (from === 'a' || to === 'a' ? 'lost' : 1)
+  net.setView({ a: 'alive', b: 'dead', c: 'dead' }, ['a'])
+  b.perform(b.engine.unresponsive('a', net.now, b.moment))
+  b.set(key, 'new')
+  net.run(1_000)
+  a.incarnation++
+  net.setView({ a: 'alive', b: 'dead', c: 'dead' }, ['a'])
+  net.run(100)
+  net.fate = () => 1
+  net.setView(net.all)
+  const read = a.get(key)
+  net.run(1_000)
+  t.equal(textOf(read.answer), 'new')
+})
+
 test('a new replica declines until it has applied the entries that it was sent', async (t) => {
   const { net, a, b, c, key } = fleet()
   // The replica holds one entry of the token, so it lists the coordinator's keys and then fetches the others.

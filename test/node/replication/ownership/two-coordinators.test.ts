@@ -16,9 +16,10 @@ function fleet(names: string[]) {
 
 /** Lets b take a key over from a, which does not notice. All of b's later requests to fail back are lost. */
 function failOver(net: SmallNet, key: string): void {
-  net.fate = () => 'refused'
+  net.node('a').isDown = true
   net.node('b').get(key)
   net.run(10)
+  net.node('a').isDown = false
   net.fate = ({ request }) => (request.type === 'announce' ? 'lost' : 1)
 }
 

@@ -11,7 +11,7 @@
 import { type ByteCommand, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { ScanPosition } from '#node/replication/wire/messages.js'
 import type { ScanPage } from '#node/scans/scan.js'
-import type { Ending, SimClient } from '../sim-client.ts'
+import { closeSilentMs, type Ending, type SimClient } from '../sim-client.ts'
 import type { SimNode } from '../sim-node.ts'
 import { oneOf, type Random, streamOf } from '../streams.ts'
 import type { World } from '../world.ts'
@@ -74,7 +74,10 @@ export class Tickets {
       this.#call(fill, ({ type }) =>
         this.#judge('late fill', type === 'condition-failed', `the write of ${name} was not rejected (${type})`),
       )
+    const begunAt = this.#world.now
     this.#call({ type: 'lease', ...place, lease, ttlMs: 5_000, waitMs: 0 }, () => {
+      // An earlier attempt may still arrive, and register the load again ("A late request for a lease" in faults.md).
+      if (this.#world.networkFault !== undefined && this.#world.now - begunAt >= closeSilentMs) return
       if (this.#random() < 0.3) this.#call({ type: 'delete', ...place }, fillTooLate)
       else this.#call(fill, ({ type }) => type !== 'condition-failed' && this.#use(name))
     })

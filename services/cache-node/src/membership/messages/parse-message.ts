@@ -121,6 +121,7 @@ function envelope(body: Plain, sender: Member | undefined): GossipEnvelope {
     ...(body.founderId !== undefined && { founderId: text(body.founderId, otherCharsMax) }),
     ...(body.lacksCopies === true && { lacksCopies: true }),
     ...(body.side !== undefined && { side: side(plain(body.side)) }),
+    ...(body.askedBy !== undefined && { askedBy: text(body.askedBy, nameCharsMax) }),
     ...(body.rival !== undefined && { rival: seniority(plain(body.rival)) }),
     ...(body.seniority !== undefined && { seniority: seniority(plain(body.seniority)) }),
     ...(body.padding !== undefined && { padding: text(body.padding, messageBytesMax) }),

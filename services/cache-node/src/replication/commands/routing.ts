@@ -7,9 +7,8 @@
  *              │             next owner; if that is this node, it fails over and coordinates the token provisionally
  *              └─► refuse
  *
- * A node fails over only if it cannot reach any earlier owner and was a replica when the coordinator disappeared (see
- * `Failover`). A token can therefore have two coordinators only if a link is broken, or so slow that a node
- * replies to no probe.
+ * A node fails over only if every earlier owner must have stopped serving (see `PeerStates.hasStopped`), and if it was a
+ * replica when the coordinator disappeared (see `Failover`). Otherwise the command waits, and may time out.
  *
  * This is the only loop that retries a command, and the only code that changes a write's idempotency key. It retries
  * every command while its token changes owners. A command with `retryMs`, whose Redis client does not retry, is also
@@ -328,8 +327,9 @@ export class Routing {
     for (let rank = pending.rank; rank < owners.length; rank++) {
       const owner = owners[rank] as string
       if (owner === self) {
-        const isBack = owners.slice(0, rank).some((before) => this.#peers.hasContactSince(before, pending.firstTriedAt))
-        if (!isBack && failovers.mayFailOver(pending.token)) return this.#failOver(pending)
+        const isGone = (before: string): boolean =>
+          this.#peers.hasStopped(before) && !this.#peers.hasContactSince(before, pending.firstTriedAt)
+        if (owners.slice(0, rank).every(isGone) && failovers.mayFailOver(pending.token)) return this.#failOver(pending)
         break
       }
       if (this.#peers.isAway(owner) || this.#peers.isUnreachable(owner)) continue
@@ -477,6 +477,7 @@ export class Routing {
     } else if (isBack || (type === 'failed' && !this.#peers.isSuspect(owner))) this.#retry(pending)
     else {
       this.#peers.forwardFailed(owner)
+      if (type === 'refused' && this.#options.ownership.isOwner(pending.token)) this.#peers.probeRefusing(owner)
       pending.rank++
       this.resume(pending)
     }

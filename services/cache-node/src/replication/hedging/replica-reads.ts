@@ -4,6 +4,7 @@
  *
  * The withdrawal of a permit may be waiting in a socket when a read arrives through another one. The replica therefore
  * handles the requests that it has already received before it answers, and answers nothing for a while after a stall.
+ * A withdrawal cannot cross a broken link, so the replica also declines if a third node reports such a link.
  */
 
 import { ReadTarget } from '../../store/store.ts'
@@ -121,7 +122,8 @@ export class ReplicaReads {
    * any tokens, because it may have been disconnected and missed invalidations.
    */
   mayAnswer(token: number): boolean {
-    const { ownership, readiness } = this.#options
+    const { ownership, readiness, peers } = this.#options
+    if (peers.isUnreachedBy(this.#context.ring.coordinator(token) ?? '')) return false
     return this.hasPermit(token) && !ownership.isClaiming && readiness(this.#context.now) === 'yes'
   }
 

@@ -1,0 +1,160 @@
+/**
+ * The coordinator's half of this invariant: until a coordinator is declared dead, a replica takes over only if the
+ * coordinator must have stopped serving. The replica's half is in quick-probes.ts.
+ *
+ * Peers cannot tell a node without network from a paused one, so such a node must notice the outage itself. It counts
+ * as cut off when no peer has been heard for `cutOffAfterMs`:
+ *
+ *      fleet                                   which peers count
+ *      three or more zones                     those outside the node's zone, because a zone may be one machine
+ *      two nodes, or two zones of which the    the node is never cut off, because no replica can find a witness of its
+ *      node has one to itself                  silence. Otherwise the fault of one side would stop the other one too.
+ *      any other                               all
+ */
+import type { Member } from '@ringhold/sdk/internal/membership'
+import type { MembershipCore } from './core.ts'
+import { shuffle } from './peer-order.ts'
+import { cutOffAfterMs } from './settings.ts'
+
+/** After this share of `cutOffAfterMs`, the node contacts a few peers, because gossip may have chosen none that count. */
+const contactShare = 5 / 8
+/** After this share of `cutOffAfterMs`, each tick also looks for the messages of replication. */
+const otherTrafficShare = 1 / 4
+
+export interface CutOffEvents {
+  /** Returns whether a message of another protocol has arrived from a member after the given time. */
+  readonly hasContactSince: (member: string, since: number) => boolean
+  /** Gossips with a member, unless a request to it is in flight. */
+  readonly contact: (member: string) => void
+}
+
+/** A moment on both clocks of `MembershipCore`. */
+interface Moment {
+  readonly now: number
+  readonly awake: number
+}
+
+export class CutOffDetector {
+  readonly #core: MembershipCore
+  readonly #events: CutOffEvents
+  #counted: 'none' | 'all' | 'other-zones' = 'none'
+  #isOutdated = true
+  /** When a peer that counts was last heard. It is undefined from the report of a silence until that silence ends. */
+  #heard: Moment | undefined
+  #ticked: Moment = { now: 0, awake: 0 }
+  #hasContacted = false
+
+  constructor(core: MembershipCore, events: CutOffEvents) {
+    this.#core = core
+    this.#events = events
+  }
+
+  /** Returns whether a tick at this awake time can be skipped. */
+  isQuiet(awake: number): boolean {
+    return this.#silentMs(awake) < contactShare * cutOffAfterMs(this.#core.settings)
+  }
+
+  /** Returns whether the node has heard no peer since the given time, and will soon count as cut off if that lasts. */
+  mayBeCutOffSince(since: number): boolean {
+    return this.#counted !== 'none' && this.#heard !== undefined && this.#heard.now <= since
+  }
+
+  viewChanged(): void {
+    this.#isOutdated = true
+    // A node that has left gets no more ticks.
+    if (this.#core.self.status === 'left') this.#counted = 'none'
+  }
+
+  /** Handles a message of the membership protocol. A silence that it ends may have become too long since the last tick. */
+  received(from: Member): void {
+    if (!this.#counts(from)) return
+    this.#check()
+    this.#hear({ now: this.#core.now, awake: this.#core.awake })
+  }
+
+  tick(): void {
+    const core = this.#core
+    const { now, awake, settings } = core
+    const ticked = this.#ticked
+    this.#ticked = { now, awake }
+    if (this.#isOutdated) this.#counted = countedPeers(core)
+    this.#isOutdated = false
+    if (this.#counted === 'none') return
+    this.#check()
+    const mayLook = this.#heard === undefined || this.#silentMs(awake) >= otherTrafficShare * cutOffAfterMs(settings)
+    if (mayLook && ticked.awake > (this.#heard?.awake ?? 0) && this.#hasOtherTraffic(ticked.now)) this.#hear(ticked)
+    if (this.#hasContacted || this.isQuiet(awake)) return
+    this.#hasContacted = true
+    for (const peer of peersAcrossZones(core, settings.fanout)) if (this.#counts(peer)) this.#events.contact(peer.name)
+  }
+
+  #silentMs(awake: number): number {
+    return this.#counted === 'none' || this.#heard === undefined ? 0 : awake - this.#heard.awake
+  }
+
+  #counts({ instance, zone }: Member): boolean {
+    const { self } = this.#core
+    return this.#counted === 'other-zones' ? zone !== self.zone : instance !== self.instance
+  }
+
+  #hasOtherTraffic(since: number): boolean {
+    const { memberList } = this.#core
+    for (const name of memberList.live) {
+      const peer = memberList.livePeer(name)
+      if (peer && this.#counts(peer) && this.#events.hasContactSince(name, since)) return true
+    }
+    return false
+  }
+
+  #hear(moment: Moment): void {
+    this.#heard = moment
+    this.#hasContacted = false
+  }
+
+  #check(): void {
+    const core = this.#core
+    const silentMs = Math.round(this.#silentMs(core.awake))
+    if (silentMs < cutOffAfterMs(core.settings)) return
+    this.#heard = undefined
+    core.effects.push({ type: 'cut-off' })
+    const who = this.#counted === 'other-zones' ? 'no peer responds from another zone' : 'no peer responds'
+    core.log('warn', `${who}, so this node stops serving its keys until their replicas reply`, { silentMs })
+  }
+}
+
+/** Returns the zones of the live members, or the first three of them. */
+export function zonesOf({ memberList }: MembershipCore): Set<string> {
+  const zones = new Set<string>()
+  for (const name of memberList.live) if (zones.add((memberList.get(name) as Member).zone).size === 3) break
+  return zones
+}
+
+function countedPeers(core: MembershipCore): 'none' | 'all' | 'other-zones' {
+  const { memberList, self, liveCount } = core
+  if (liveCount < 3 || self.status === 'joining') return 'none'
+  const zones = zonesOf(core).size
+  if (zones > 2) return 'other-zones'
+  return zones === 1 || [...memberList.live].some((name) => memberList.livePeer(name)?.zone === self.zone)
+    ? 'all'
+    : 'none'
+}
+
+/**
+ * Returns up to `count` random peers that are alive, apart from the one named `except`. It takes one from each other
+ * zone first, and those of this node's zone last, so that the outage of one zone cannot silence all of them.
+ */
+export function peersAcrossZones(core: MembershipCore, count: number, except?: string): Member[] {
+  const { memberList, self, random } = core
+  const peers = [...memberList.live].flatMap((name) => {
+    const peer = memberList.livePeer(name)
+    return peer?.status === 'alive' && name !== except ? peer : []
+  })
+  const zones = new Set<string>()
+  const [first, further, inside]: [Member[], Member[], Member[]] = [[], [], []]
+  for (const peer of peers.length > count ? shuffle(peers, random) : peers) {
+    const group = peer.zone === self.zone ? inside : zones.has(peer.zone) ? further : first
+    group.push(peer)
+    zones.add(peer.zone)
+  }
+  return [...first, ...further, ...inside].slice(0, count)
+}
