@@ -28,7 +28,8 @@ function restart(fleet: SimFleet, name: string, seeds: readonly string[]): SimPr
   fleet.run(50)
   process.kill()
   fleet.run(fleet.random() * 3_000)
-  return fleet.start(name, { seeds: seeds.map(urlOf) })
+  // Without seeds, the node skips its wait for the fleet, and so starts alone.
+  return fleet.start(name, { seeds: seeds.map(urlOf), ...(seeds.length === 0 && { joinTimeoutMs: 0 }) })
 }
 
 test('lists of fleet IDs merge to the same result in any order, also beyond the limit', async (t) => {
@@ -120,7 +121,7 @@ test('IDs do not reach a fleet of another name that takes over the address of a 
   const fleet = runningFleet(three, { seed: 1 })
   const ids = agreedIds(fleet)
   fleet.process('node-3').kill()
-  const other = fleet.start('staging-1', { url: urlOf('node-3'), fleet: 'staging' })
+  const other = fleet.start('staging-1', { url: urlOf('node-3'), fleet: 'staging', joinTimeoutMs: 0 })
   const own = idsOf(other)
   t.ok(fleet.record(other, 25_000).length > 0, 'the fleet contacts the address')
   t.strictSame(idsOf(other), own)

@@ -93,9 +93,9 @@ test('nodes that join simultaneously form a fleet even if one seed does not resp
   t.pass()
 })
 
-test('a node without seeds forms a fleet at once, and one with only itself as a seed first waits to be found', async (t) => {
+test('a node without seeds can skip its wait, and one with only itself as a seed first waits to be found', async (t) => {
   const fleet = new SimFleet({ seed: 1 })
-  const alone = fleet.start('node-1')
+  const alone = fleet.start('node-1', { joinTimeoutMs: 0 })
   t.equal(alone.membership.readiness(0), 'yes')
   const self = fleet.start('node-2', { seeds: [urlOf('node-2')] })
   t.equal(self.membership.readiness(0), 'joining')

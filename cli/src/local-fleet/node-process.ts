@@ -155,6 +155,8 @@ export function envOf(plan: NodePlan, seeds: readonly NodePlan[], settings: Node
     RINGHOLD_PEER_PORT: String(plan.peerPort),
     ...(plan.respPort !== undefined && { RINGHOLD_RESP_PORT: String(plan.respPort) }),
     RINGHOLD_SEEDS: seeds.map((seed) => peerUrlOf(seed, schemeOf(settings.env))).join(','),
+    // No other node is running, so this one need not wait for members that list it.
+    ...(seeds.length === 0 && { RINGHOLD_JOIN_TIMEOUT_MS: '0' }),
     ...(settings.memory !== undefined && { RINGHOLD_MEMORY: settings.memory }),
     ...(settings.caches !== undefined && { RINGHOLD_CACHES: settings.caches }),
     ...(settings.weight !== undefined && { RINGHOLD_WEIGHT: settings.weight }),

@@ -23,6 +23,7 @@ function membershipOf(options: Partial<MembershipOptions> = {}): Membership {
     self: { name: 'self', urls: selfUrls, zone: '', weight: 1, instance: 'i-self' },
     fleet: { name: 'test', copies: 2 },
     seeds: [],
+    ...(options.seeds === undefined && { joinTimeoutMs: 0 }),
     random: seededRandom(1),
     ...options,
   })

@@ -25,6 +25,20 @@ test('an invalid variable causes one line on stderr and exit code 2', async (t) 
   t.equal(node.stdout, '')
 })
 
+test('a node that starts together with another one under the same peer URL exits with code 2', async (t) => {
+  const [shared, ...ports] = await freePorts(3)
+  const env = {
+    RINGHOLD_PEER_URL: `http://127.0.0.1:${shared}`,
+    RINGHOLD_SEEDS: ports.map((port) => `127.0.0.1:${port}`).join(),
+    RINGHOLD_JOIN_TIMEOUT_MS: '600000',
+  }
+  const nodes = ports.map((port, at) =>
+    startProcess(t, { env: { ...env, RINGHOLD_NAME: `n${at}`, RINGHOLD_PEER_PORT: String(port) } }),
+  )
+  const first = await Promise.race(nodes.map((node) => node.ended.then(() => node)))
+  await failsWith(t, first, 2, /^ringhold: RINGHOLD_BAD_CONFIG: n\d advertises the same peer URL .* RINGHOLD_PEER_URL/)
+})
+
 test('an unknown RINGHOLD_ variable is rejected as a likely typo', async (t) => {
   const node = startProcess(t, { env: { RINGHOLD_SEED: 'a:7101' } })
   await failsWith(t, node, 2, /^ringhold: RINGHOLD_BAD_CONFIG: unknown variable RINGHOLD_SEED\b/)

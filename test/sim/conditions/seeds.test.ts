@@ -1,10 +1,11 @@
 /** Tests which answers of its seeds keep a node from starting alone, and for how long nodes look for others. */
 
 import { eagerMs, lostAfterMs } from '#node/membership/seeds.js'
+import { defaultSettings, unseededWaitMs } from '#node/membership/settings.js'
 import { formerMembersMax, searchMsMax } from '#node/membership/successor-search.js'
 import { test } from '#tap'
 import { SimFleet, urlOf } from '../fleet.ts'
-import { five, runningFleet } from '../scenario.ts'
+import { five, runningFleet, underSeeds } from '../scenario.ts'
 import { namesOf } from './run.ts'
 
 const seeds = five.map(urlOf)
@@ -50,15 +51,48 @@ test('a seed that is not ready blocks no node, so a fleet that restarts as a who
   }
 })
 
-test('the retries of a seed that stays away back off again', async (t) => {
-  const fleet = runningFleet(['node-1', 'node-2'], { seed: 1 })
-  const [seed, other] = [fleet.process('node-1'), fleet.process('node-2')]
-  seed.perform(seed.membership.departed(fleet.now))
-  seed.kill()
-  fleet.run(eagerMs + 10_000)
-  const before = other.messagesSent
-  fleet.run(20_000)
-  t.ok(other.messagesSent - before <= 10)
+test('a first node without seeds rejoins its fleet instead of starting alone, however long it was away', async (t) => {
+  underSeeds(t, 5, (seed, say) => {
+    for (const awayMs of [100, 3_000, eagerMs + 60_000]) {
+      const fleet = runningFleet(five.slice(0, 2 + (seed % 2)), { seed, seeds: ['node-1'] })
+      fleet.process('node-1').kill()
+      fleet.run(awayMs + fleet.random() * 1_000)
+      const restarted = fleet.start('node-1')
+      fleet.run(unseededWaitMs(defaultSettings))
+      t.equal(restarted.happened('found-fleet').length, 1, say(`after ${awayMs} ms`))
+    }
+  })
+})
+
+test('a node without seeds starts alone after 1.2 s', async (t) => {
+  const fleet = new SimFleet({ seed: 1 })
+  const node = fleet.start('node-1')
+  const ms = fleet.msUntil(() => node.readiness === 'yes', 5_000) ?? 0
+  t.ok(ms >= 1_200 && ms <= 1_300, `${ms} ms`)
+})
+
+test('of the nodes that start together with one peer URL, at most one keeps running', async (t) => {
+  underSeeds(t, 20, (seed, say) => {
+    const fleet = new SimFleet({ seed })
+    const advertises = urlOf('bridge')
+    fleet.routes.set(advertises, 'self')
+    for (const name of five.slice(0, 2 + (seed % 4))) fleet.start(name, { seeds, advertises })
+    fleet.run(30_000)
+    t.ok(fleet.up.length <= 1, say(`${fleet.up.length} are running`))
+  })
+})
+
+test('a node joins under the address of one that it replaces, even if that one was still joining', async (t) => {
+  for (const fillMs of [[1, 100], 'forever'] as const) {
+    const fleet = runningFleet(['node-1', 'node-2'], { seed: 1 })
+    fleet.fillMs = fillMs
+    const replaced = fleet.start('old', { seeds })
+    fleet.run(1_000)
+    replaced.kill()
+    fleet.fillMs = [1, 100]
+    fleet.start('new', { seeds, url: replaced.url })
+    t.ok(fleet.msUntil(() => fleet.agreed(['node-1', 'node-2', 'new']), 10_000))
+  }
 })
 
 test('a node reports its seeds for as long as none leads to a member, but not while one restarts', async (t) => {

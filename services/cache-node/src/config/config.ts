@@ -177,7 +177,7 @@ export const variables = Type.Object({
     description: 'Log level: trace, debug, info, warn, error, fatal or silent',
   }),
   RINGHOLD_JOIN_TIMEOUT_MS: Type.Integer({
-    minimum: 100,
+    minimum: 0,
     maximum: 600_000,
     default: 15_000,
     description: 'How long to try the seeds before starting as a single-node fleet, in milliseconds',

@@ -54,7 +54,7 @@ export type MembershipEffect =
   | { readonly type: 'declared-dead'; readonly why: string; readonly outageMs: number }
   /** Drop all entries before sending anything, because a long partition or pause may have made them outdated. */
   | { readonly type: 'drop-entries'; readonly reason: DropReason; readonly why: string }
-  /** The node must shut down, because another process uses its name or the seeds belong to a different fleet. */
+  /** The node must shut down, because another process uses its name or address, or the seeds are of another fleet. */
   | { readonly type: 'stop'; readonly error: RingholdError }
   | {
       readonly type: 'log'

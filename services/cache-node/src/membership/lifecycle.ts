@@ -19,7 +19,7 @@
  *   node gives up its ring tokens. Peers receive it only after a link to one of them has passed its test.
  * - A founder has started a ring alone, and no peer has been on that ring yet. It is the newcomer to any fleet, and to
  *   an older founder. The other side lists it as `joining` until it has tested its links and stops sending `founderId`.
- * - A stopped node has lost its name or met the wrong fleet, and handles no more input.
+ * - A stopped node has lost its name, shares its address or met the wrong fleet, and handles no more input.
  */
 import { compareMembers, type Member } from '@ringhold/sdk/internal/membership'
 import { assert, isOnRing, type RingholdError } from '@ringhold/sdk/internal/protocol'

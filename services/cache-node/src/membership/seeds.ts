@@ -8,7 +8,7 @@
  *        └────────────── retry ◄────────────── this node, or no reply start a fleet alone after a timeout
  *                                              a ready node rejects   wait, unless a live member replies elsewhere
  *
- * A restarted seed cannot know that its fleet exists, so the others retry their seeds often after a member has gone.
+ * A restarted seed cannot know that its fleet exists, so the others retry a missing seed without backoff.
  */
 import type { Member } from '@ringhold/sdk/internal/membership'
 import type { MembershipCore } from './core.ts'
@@ -21,7 +21,7 @@ import { pushPullIntervalMs } from './settings.ts'
 const parallelMax = 8
 /** The maximum number of peers that are used as extra seeds because they contacted this node while it was joining. */
 const extraSeedsMax = 8
-/** For how long after a member has gone the seeds are retried without backoff. */
+/** For how long after a member has gone a node without a working seed also contacts the members that have left. */
 export const eagerMs = 900_000
 /** The average number of nodes in a large fleet that retry their seeds without backoff. */
 const eagerNodesMean = 16
@@ -69,6 +69,8 @@ export class Seeds {
   #hasMet = false
   #hasMetMember = false
   #eagerUntil = Number.NEGATIVE_INFINITY
+  /** Whether this node was one of those that retry their seeds without backoff when a member last went. */
+  #isEager = false
   #listsSelf = false
   #lostSince: number | undefined
   #lossCheckAt = 0
@@ -168,10 +170,11 @@ export class Seeds {
     address.rejection = isReady ? { ...refusal, url, at: this.#core.awake } : undefined
   }
 
-  /** Retries the seeds without backoff for a while, because the member that has gone may be a seed that restarts. */
+  /** Retries the seeds without backoff, because the member that has gone may be a seed that restarts. */
   memberGone(): void {
     const { awake, liveCount, random, settings } = this.#core
-    if (liveCount > eagerNodesMean && random() * liveCount >= eagerNodesMean) return
+    this.#isEager = liveCount <= eagerNodesMean || random() * liveCount < eagerNodesMean
+    if (!this.#isEager) return
     this.#eagerUntil = awake + eagerMs
     this.#retryBy(awake + settings.seedRetryMs)
   }
@@ -290,7 +293,7 @@ export class Seeds {
   /** Schedules the next attempt. `isMissing` means that a restarted seed may appear at this name or address. */
   #tryLater(tried: Pick<SeedAddress, 'dueAt' | 'pauseMs'>, isMissing: boolean): void {
     const { awake, settings, isSearching, liveCount } = this.#core
-    if (isMissing && awake < this.#eagerUntil) tried.pauseMs = settings.seedRetryMs
+    if (isMissing && this.#isEager) tried.pauseMs = settings.seedRetryMs
     tried.dueAt = awake + tried.pauseMs
     if (isSearching) return
     tried.pauseMs = Math.min(liveCount === 1 ? settings.aloneRetryMs : settings.reconnectMs, 2 * tried.pauseMs)

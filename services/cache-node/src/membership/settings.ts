@@ -101,8 +101,8 @@ export interface MembershipSettings {
    */
   readonly reconnectsPerSecond: number
   /**
-   * The initial backoff before a seed is resolved and contacted again. Once the node has joined, it doubles up to
-   * `reconnectMs`.
+   * The backoff before a missing seed is resolved and contacted again. For any other seed, it doubles up to
+   * `reconnectMs` once the node has joined.
    */
   readonly seedRetryMs: number
   /**
@@ -178,6 +178,11 @@ export function settingsOf(chosen: Partial<MembershipSettings> = {}): Membership
     throw new TypeError(`fenceAfterMs must be below 2 × probeTimeoutMs + suspicionMinMs = ${declaredDeadMs}`)
   }
   return settings
+}
+
+/** Returns how long a node without seeds waits for a running fleet, whose members retry it every `seedRetryMs`. */
+export function unseededWaitMs(settings: MembershipSettings): number {
+  return 4 * settings.seedRetryMs
 }
 
 /** Returns the silence after which a node counts as cut off. It ends before any probe of that node can have timed out. */

@@ -7,6 +7,7 @@ import type { Authorizer } from '../auth/authorizer.ts'
 import type { Accounts } from '../memory/accounts.ts'
 import { acceptBurst } from '../net/accept-burst.ts'
 import type { ConnectionLimit } from '../net/connection-limit.ts'
+import { holdConnections } from '../net/held-connections.ts'
 import { type AddressLimit, limitAddresses } from '../net/listener.ts'
 import { LoopCounter } from '../net/time-slice.ts'
 import type { TlsOptions } from '../net/tls-server.ts'
@@ -127,6 +128,11 @@ export class RespListener {
     let bytes = 0
     for (const connection of this.#connections) bytes += connection.unsentBytes
     return bytes
+  }
+
+  /** Serves no connections until the returned function is called. */
+  hold(): () => void {
+    return holdConnections(this.#server)
   }
 
   /** Starts listening and returns the bound port. Rejects with the error of the system call. */

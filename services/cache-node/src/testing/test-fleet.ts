@@ -121,6 +121,8 @@ export class TestFleet {
     if (this.#threads.has(name) || this.#starting.has(name)) throw badOption(`${name} is already running`)
     const seeds = [...this.#threads.values()].map(({ urls }) => urls.peer).join()
     const env = { ...defaultEnv, ...this.#env, RINGHOLD_NAME: name, RINGHOLD_SEEDS: seeds }
+    // No other node is running, so this one need not wait for members that list it.
+    if (seeds === '') Object.assign(env, { RINGHOLD_JOIN_TIMEOUT_MS: '0' })
     const listening = this.#launch(name, env).catch((error: unknown) => {
       // Another socket can take a former port after the thread has found it free. A second thread checks it again.
       if (this.#ports.has(name) && this.#starting.has(name)) return this.#launch(name, env)
