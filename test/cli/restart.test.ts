@@ -33,6 +33,19 @@ test('wait passes once the fleet has formed, and not while nodes are absent or s
   t.match(await waiting, { code: 0, stdout: /"ready":true,"nodes":\["first","second"\]/ })
 })
 
+test('wait succeeds, and says how many entries lack a copy because a replica is full', async (t) => {
+  const node = await startNode({ name: 'first', port: 0, peerPort: 0, logLevel: 'silent' })
+  t.teardown(() => endNode(node))
+  const wait = (...flags: string[]) => called(['wait', '1', '--seeds', node.clientUrl, ...flags], {})
+  t.notMatch((await wait()).stdout, /lack/)
+  Object.defineProperty(node, 'replication', { value: { ...node.replication, underReplicatedEntries: 1_600 } })
+  t.match(await wait(), {
+    code: 0,
+    stdout: /is ready .*\n1,600 entries lack a copy, because a replica's memory is full/,
+  })
+  t.match(await wait('--json'), { code: 0, stdout: /"ready":true.*"underReplicatedEntries":1600/ })
+})
+
 /** Makes the flushes of directories fail with an error code, except for the first `spared` ones. */
 function failFolderFlushes(t: Test, code: string, spared = 0): void {
   const { fsyncSync } = fs

@@ -9,7 +9,7 @@ import { diagnose, type Evidence, ownNotices, strictFindings, transientCodes } f
 import { gatherEvidence } from '../fleet/evidence.ts'
 import { type Finding, isProblem } from '../fleet/finding.ts'
 import { fetchHealth, type NodeStats } from '../fleet/node-api.ts'
-import { isRebalancing } from '../fleet/readiness.ts'
+import { isRebalancing, underReplicatedEntriesOf } from '../fleet/readiness.ts'
 import { viewsOf } from '../fleet/survey.ts'
 import { survivalOf, survivalSentences } from '../fleet/survival.ts'
 import { plural } from '../output/format.ts'
@@ -115,7 +115,7 @@ export function summaryOf({ survey, stats }: Evidence, findings: readonly Findin
 }
 
 function replicationOf(stats: readonly NodeStats[]): string {
-  const lacking = stats.reduce((sum, { copies }) => sum + copies.underReplicatedEntries, 0)
+  const lacking = underReplicatedEntriesOf(stats)
   if (lacking > 0) return `${plural(lacking, 'entry lacks', 'entries lack')} a copy`
   return stats.some(({ copies }) => isRebalancing(copies))
     ? 'rebalancing has not finished yet'

@@ -28,6 +28,11 @@ export function unreadinessOf({ survey, stats, health }: Evidence, count: number
   return undefined
 }
 
+/** Returns how many entries lack a copy because a replica has no memory for them. Waiting does not change that. */
+export function underReplicatedEntriesOf(stats: Iterable<NodeStats>): number {
+  return [...stats].reduce((sum, { copies }) => sum + copies.underReplicatedEntries, 0)
+}
+
 /** Returns whether a node is still claiming ring tokens, pulling their entries, or waiting for their replicas. */
 export function isRebalancing({ tokens, syncingTokens, underReplicatedTokens }: NodeStats['copies']): boolean {
   return tokens?.claiming > 0 || syncingTokens > 0 || underReplicatedTokens > 0
