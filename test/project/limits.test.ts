@@ -17,6 +17,7 @@ const units: Readonly<Record<string, number>> = {
   ms: 1,
   s: 1_000,
   minutes: 60_000,
+  day: 86_400_000,
   days: 86_400_000,
   years: 365.25 * 86_400_000,
 }
