@@ -972,8 +972,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'a node keeps the ring tokens that it has claimed while its peers were dead',
     caughtBy: testOf('node/replication/hedging/hedging.test', 'has declared its peers dead'),
-    file: '#node/replication/peer-states.js',
-    find: 'return { hasReturned, wasMutual };',
-    replace: 'return { hasReturned: false, wasMutual: false };',
+    file: '#node/replication/roles.js',
+    find: 'isRefuted || wasMutual',
+    replace: 'isRefuted',
   },
 ]

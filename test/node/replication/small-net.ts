@@ -126,8 +126,6 @@ export class SmallNode {
   /** Whether membership reports that the node has heard no peer lately. */
   mayBeCutOff = false
   incarnation = 1
-  /** The ID of the process. By default, a node that replaces another has the same one. */
-  instance: string
   /** How far this node's wall clock is ahead of the correct time. */
   aheadMs = 0
   /** While true, the node refuses connections and does not tick. */
@@ -151,7 +149,6 @@ export class SmallNode {
   constructor(net: SmallNet, name: string, storeMemory: StoreMemory) {
     this.#net = net
     this.name = name
-    this.instance = name
     const { copies = 2, settings, memory, budgets, parts = stubParts } = net.options
     this.store = new ByteStore({ ...storeMemory, secret: [0x5ec1e7, 0x0f1e1d], now: 0, budgets })
     this.#rings = new RingOfView({ seed, copies }, ringOf)
@@ -302,8 +299,8 @@ export class SmallNode {
 
   #memberOf(name: string, status: Status): Member {
     const urls = { client: `http://${name}`, peer: `http://${name}` }
-    const { incarnation = 1, instance = name } = this.#net.nodes.get(name) ?? {}
-    return { name, urls, incarnation, status, zone: '', weight: 1, instance }
+    const incarnation = this.#net.nodes.get(name)?.incarnation ?? 1
+    return { name, urls, incarnation, status, zone: '', weight: 1, instance: name }
   }
 }
 

@@ -114,7 +114,7 @@ export class World {
       coordinatorBeside: (node, token) => {
         const other = this.coordination.otherThan(node, token)
         // A node that has declared its peers dead coordinates their ring tokens, which only its clients could notice.
-        return other && this.#limitOnReaching(other) === undefined ? other : undefined
+        return other && [node, other].every((each) => this.#limitOnReaching(each) === undefined) ? other : undefined
       },
       // Only a third node can tell a replica that it is missing writes ("Hedged reads" in the guarantees).
       hedgedLagMs: this.networkFault?.type === 'link' && plan.nodes > 2 ? hedgedLagMs : undefined,

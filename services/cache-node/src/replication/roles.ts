@@ -71,12 +71,11 @@ export class Roles {
     // A higher incarnation means that peers may have declared this node dead and taken over its tokens. If it has
     // claimed them since without asking those peers, because it had declared them dead too, it does so again as they return.
     const mayBeTakenOver = isRefuted || wasMutual
+    if (wasMutual) claims.announceUntilClaimed(this.#holding())
     if (mayBeTakenOver) this.#releaseAll()
     if (hasRingChanged) this.#releaseProvisional(before)
     if (hasRingChanged || mayBeTakenOver) claims.restart()
     else claims.peersChanged()
-    // A returning member may have executed writes of this node's tokens. The other tokens stay for a regular handover.
-    if (hasReturned) claims.claimAgain(this.#parts.ownership.coordinated, 'all-peers')
     // Rebalancing and repair come last, because they work on the tokens that this node holds now.
     data.sync.ringChanged()
     if (hasRingChanged) data.repair.ringChanged()

@@ -41,7 +41,7 @@ function fleet(names: string[], copies = 2) {
     gossip()
   }
   const start = (...started: string[]) => {
-    for (const name of started) Object.assign(net.add(name), { incarnation: net.now, instance: `${name}-${net.now}` })
+    for (const name of started) net.add(name).incarnation = net.now
     gossip()
   }
   return { net, key, commandOf, answerTo, retry, crash, start }

@@ -113,6 +113,17 @@ test('a node that has declared its peers dead claims its ring tokens again when 
   t.equal(textOf(read.answer), 'new')
 })
 
+test('a node keeps serving when a member returns that it cannot reach', async (t) => {
+  const { net, a, key } = fleet()
+  net.setView({ ...net.all, c: 'dead' }, ['a', 'b'])
+  net.run(1_000)
+  net.fate = ({ from, to }) => ([from, to].sort().join() === 'a,c' ? 'lost' : 1)
+  net.node('c').incarnation++
+  net.setView(net.all)
+  net.run(100)
+  t.equal(textOf(a.get(key).answer), 'old')
+})
+
 test('a new replica declines until it has applied the entries that it was sent', async (t) => {
   const { net, a, b, c, key } = fleet()
   // The replica holds one entry of the token, so it lists the coordinator's keys and then fetches the others.

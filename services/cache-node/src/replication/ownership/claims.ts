@@ -134,6 +134,8 @@ export class Claims {
   /** Whether the warning that taking ownership of ring tokens is slow has been logged. */
   #isSlowLogged = false
   #failbackAt = 0
+  /** The ring tokens that this node has served and given up, and whose coordinators have yet to fetch its writes. */
+  #unclaimed = new TokenSet()
 
   constructor(options: ClaimsOptions) {
     this.#options = options
@@ -207,6 +209,11 @@ export class Claims {
     this.#claim(mine, requiredReplies)
   }
 
+  /** Asks the coordinators of these ring tokens to claim them from this node, even after it has stopped serving them. */
+  announceUntilClaimed(tokens: TokenSet): void {
+    this.#unclaimed.addAll(tokens)
+  }
+
   /** Stops trying to acquire the given ring tokens, because another node has claimed ownership of them. */
   #abort(tokens: TokenSet): void {
     if (this.#ownership.count('claiming') === 0) return
@@ -256,7 +263,12 @@ export class Claims {
     const { now, settings, ring } = this.#context
     if (now < this.#failbackAt) return void this.#context.tickBy(this.#failbackAt)
     this.#failbackAt = now + settings.failbackIntervalMs
-    const borrowed = this.#ownership.holding.without(this.#ownership.coordinated)
+    const { holding, coordinated } = this.#ownership
+    const borrowed = holding.without(coordinated)
+    if (this.#unclaimed.size > 0) {
+      this.#unclaimed = this.#unclaimed.without(coordinated)
+      borrowed.addAll(this.#unclaimed)
+    }
     if (borrowed.size === 0) return
     this.#context.tickBy(this.#failbackAt)
     for (const { name } of ring.members) this.#announceTo(name, borrowed.within(tokensOf(ring, name).coordinated))
@@ -273,6 +285,7 @@ export class Claims {
       return
     }
     this.#abort(claim.tokens)
+    if (this.#unclaimed.size > 0) this.#unclaimed = this.#unclaimed.without(claim.tokens)
     const held = this.#exclusivelyHeld(claim.tokens)
     this.#options.sync.released(claim.tokens)
     this.#ownership.release(claim.tokens, () => {
