@@ -83,6 +83,7 @@ test('the error for an invalid variable gives its name, its value and the valid 
     [{ RINGHOLD_SEEDS: 'a:1,http://b/path' }, /RINGHOLD_SEEDS: http:\/\/b\/path/],
     [{ RINGHOLD_SEEDS: 'a:99999' }, /RINGHOLD_SEEDS/],
     [{ RINGHOLD_JOIN_TIMEOUT_MS: '-1' }, /RINGHOLD_JOIN_TIMEOUT_MS=-1/],
+    [{ RINGHOLD_JOIN_TIMEOUT_MS: '0', RINGHOLD_SEEDS: 'a:7101' }, /RINGHOLD_JOIN_TIMEOUT_MS=0 .* at least 100/],
     [{ RINGHOLD_PROT: '7001' }, /unknown variable RINGHOLD_PROT/],
     [{ RINGHOLD_REDIS_PORT: '7201' }, /did you mean RINGHOLD_RESP_PORT\?/],
     [{ RINGHOLD_REDIS: '1' }, /did you mean RINGHOLD_RESP_PORT\?/],

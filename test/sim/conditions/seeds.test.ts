@@ -64,6 +64,17 @@ test('a first node without seeds rejoins its fleet instead of starting alone, ho
   })
 })
 
+test('a first node without seeds joins the nodes that have started without it', async (t) => {
+  underSeeds(t, 10, (seed, say) => {
+    const fleet = new SimFleet({ seed })
+    for (const name of five.slice(1, 2 + (seed % 2))) fleet.start(name, { seeds })
+    fleet.run(60_000 + fleet.random() * 10_000)
+    const first = fleet.start('node-1')
+    fleet.run(unseededWaitMs(defaultSettings))
+    t.equal(first.happened('found-fleet').length, 1, say('it has found them'))
+  })
+})
+
 test('a node without seeds starts alone after 1.2 s', async (t) => {
   const fleet = new SimFleet({ seed: 1 })
   const node = fleet.start('node-1')

@@ -316,6 +316,12 @@ export function configWithin(environment: NodeJS.ProcessEnv, limitBytes = contai
     throw badConfig(
       'RINGHOLD_TOKENS requires RINGHOLD_SECRET or RINGHOLD_SECRET_FILE, because without a secret anyone could join as a node and read all data; generate one with `openssl rand -hex 32`',
     )
+  const { RINGHOLD_JOIN_TIMEOUT_MS: joinTimeoutMs } = values
+  const seeds = seedsOf(values.RINGHOLD_SEEDS, tls)
+  if (joinTimeoutMs < 100 && seeds.length > 0)
+    throw badConfig(
+      `RINGHOLD_JOIN_TIMEOUT_MS=${joinTimeoutMs} would start this node alone before its seeds can answer; use at least 100`,
+    )
   const { RINGHOLD_ADVERTISE_SUBNET: advertiseSubnet } = values
   if (advertiseSubnet !== undefined) checkSubnet(advertiseSubnet, values.RINGHOLD_HOST)
   const { warnings = [], ...caches } = cachesOf(values.RINGHOLD_CACHES)
@@ -330,7 +336,7 @@ export function configWithin(environment: NodeJS.ProcessEnv, limitBytes = contai
     url: baseUrl('RINGHOLD_URL', values.RINGHOLD_URL),
     peerUrl: baseUrl('RINGHOLD_PEER_URL', values.RINGHOLD_PEER_URL),
     ...(advertiseSubnet !== undefined && { advertiseSubnet }),
-    seeds: seedsOf(values.RINGHOLD_SEEDS, tls),
+    seeds,
     copies: values.RINGHOLD_COPIES,
     memoryBytesMax: memoryOf(values.RINGHOLD_MEMORY, limitBytes),
     ...caches,
@@ -347,7 +353,7 @@ export function configWithin(environment: NodeJS.ProcessEnv, limitBytes = contai
     weight: values.RINGHOLD_WEIGHT,
     consoleUrl: baseUrl('RINGHOLD_CONSOLE_URL', values.RINGHOLD_CONSOLE_URL),
     logLevel: values.RINGHOLD_LOG_LEVEL,
-    joinTimeoutMs: values.RINGHOLD_JOIN_TIMEOUT_MS,
+    joinTimeoutMs,
     leaveTimeoutMs: extendsLeave ? values.RINGHOLD_LEAVE_WAIT_MS : values.RINGHOLD_LEAVE_TIMEOUT_MS,
     leaveWaitMs: values.RINGHOLD_LEAVE_WAIT_MS,
     extendsLeave,

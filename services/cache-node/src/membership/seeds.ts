@@ -290,10 +290,19 @@ export class Seeds {
     return isLookedUp && [...this.#addresses.values()].every(({ triedAt }) => triedAt !== undefined)
   }
 
+  /**
+   * Whether missing seeds are retried without backoff. A small fleet that has lost no member does so too, because it may
+   * have started before its seed. A node that has joined after a death leaves that to the members that saw the death.
+   */
+  get #retriesEagerly(): boolean {
+    const { liveCount, memberList } = this.#core
+    return this.#isEager || (liveCount <= eagerNodesMean && [...memberList.dead()].length === 0)
+  }
+
   /** Schedules the next attempt. `isMissing` means that a restarted seed may appear at this name or address. */
   #tryLater(tried: Pick<SeedAddress, 'dueAt' | 'pauseMs'>, isMissing: boolean): void {
     const { awake, settings, isSearching, liveCount } = this.#core
-    if (isMissing && this.#isEager) tried.pauseMs = settings.seedRetryMs
+    if (isMissing && this.#retriesEagerly) tried.pauseMs = settings.seedRetryMs
     tried.dueAt = awake + tried.pauseMs
     if (isSearching) return
     tried.pauseMs = Math.min(liveCount === 1 ? settings.aloneRetryMs : settings.reconnectMs, 2 * tried.pauseMs)
