@@ -69,6 +69,8 @@ test('a site is built without a fleet, and survives a deploy, a rollback and an 
   for (const cache of [pages, client.cache('shop-sessions')])
     for await (const key of cache.keys()) t.ok((await cache.getEntry(key))?.ttlMs, `${key} expires`)
 
+  t.equal(await item(rolledBack, 'sessions/bob', 'x'.repeat(2 ** 21)), 500, "the visitor does not get the cache's 413")
+
   for (const name of Object.keys(fleet.nodes)) await fleet.kill(name)
   await visit(t, rolledBack, '/shop', 'first build')
   await visit(t, await start(second), '/shop', 'second build')
