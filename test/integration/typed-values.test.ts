@@ -133,3 +133,17 @@ for (const [name, nearCache] of Object.entries({ watched: {}, checked: { ttlMs: 
     ] as const)
       await until(async () => new Set(await reads(cache, key)).size === 1, `all readers of ${key} share one object`)
   })
+
+test('a near cache counts the dates that it shares', async (t) => {
+  const bytesWith = async (options: object) => {
+    const { client } = await stage(t, 'counted')
+    const near = client.cache('counted', { nearCache: {}, ...options })
+    await client.set('dates', Array(100).fill(at), { ttlMs: 10 * patienceMs, staleMs: 1 })
+    await until(
+      async () => (await near.get('dates')) !== undefined && client.stats().nearCache?.entries === 1,
+      'a copy',
+    )
+    return Number(client.stats().nearCache?.bytes)
+  }
+  t.equal((await bytesWith({})) - (await bytesWith({ codec: typedJson })), 100 * 128)
+})

@@ -1,4 +1,5 @@
 /** Freezes the values that all readers of a near cache share. */
+import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
 import { isPlain } from './streams.ts'
 
@@ -48,6 +49,18 @@ export function freezeTyped(value: unknown): boolean {
   for (const date of dates) Object.defineProperties(date, refusingSetters)
   for (const next of objects) Object.freeze(next)
   return true
+}
+
+/** What a shared Date with its own setters adds to the size of a value. Like that size, it is half of the heap's bytes. */
+const sharedDateBytes = 128
+const dateTag = Buffer.from('{"$date":')
+
+/** Returns the bytes that a near cache counts for the dates in the output of `typedJson`. */
+export function bytesOfDates(bytes: Uint8Array): number {
+  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  let dates = 0
+  for (let at = text.indexOf(dateTag); at >= 0; at = text.indexOf(dateTag, at + 1)) dates++
+  return dates * sharedDateBytes
 }
 
 /** Freezing does not protect a Date's time. Own properties keep it a plain Date, which deep comparisons require. */

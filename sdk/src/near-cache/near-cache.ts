@@ -15,6 +15,8 @@
 import { LRUCache } from 'lru-cache'
 import type { CallSettings, NearCacheOptions } from '../call-options.ts'
 import { isSharedType } from '../codecs/codec.ts'
+import { bytesOfDates } from '../codecs/shared-values.ts'
+import { typedType } from '../codecs/typed-json.ts'
 import {
   type GetCommand,
   type Hit,
@@ -61,6 +63,8 @@ export class NearCache {
    * still current.
    */
   unchanged = 0
+  /** Whether a handle without a codec or a schema reads this near cache, which then keeps decoded dates too. */
+  sharesDates = false
   readonly #name: string
   readonly #dependencies: NearCacheDependencies
   readonly #entries: LRUCache<string, NearEntry>
@@ -196,7 +200,7 @@ export class NearCache {
       this.unchanged++
       return kept.completing(outcome)
     }
-    const size = sizeOf(key, outcome)
+    const size = this.#sizeOf(key, outcome)
     const isKept = outcome.stream !== undefined && this.#admits(key, size)
     const entry = isKept || isSharedType(outcome.contentType) ? this.#entryOf(keptOf(outcome).hit, key) : undefined
     if (entry === undefined) return outcome
@@ -208,7 +212,7 @@ export class NearCache {
   #applyWatched(outcome: ReceivedHit, key: string, { kept, heardBy, requested }: PendingGet): Hit | Miss {
     const { hit, isMissing } = keptOf(outcome)
     const isFresh = !isMissing && (hit.ttlMs === undefined || hit.ttlMs > 0)
-    const size = sizeOf(key, outcome)
+    const size = this.#sizeOf(key, outcome)
     const isKept = isFresh && outcome.isWatched && heardBy !== undefined && (outcome.isKnown || this.#admits(key, size))
     if (!isKept && !outcome.isKnown && !isSharedType(hit.contentType)) return outcome
     const present = outcome.isKnown ? kept : isFresh ? this.#entryOf(hit, key) : undefined
@@ -227,6 +231,11 @@ export class NearCache {
     present.renew({ ...requested, stream: heardBy }, hit.ttlMs, this.settings.ttlMs)
     if (!outcome.isKnown) this.#keep(key, present, size)
     return present
+  }
+
+  #sizeOf(key: string, { bytes, at, end, contentType }: ReceivedHit): number {
+    const size = entryBytes + key.length + end - at
+    return this.sharesDates && contentType.startsWith(typedType) ? size + bytesOfDates(bytes.subarray(at, end)) : size
   }
 
   #keep(key: string, entry: NearEntry, size: number): void {
@@ -251,10 +260,6 @@ export class NearCache {
       return undefined
     }
   }
-}
-
-function sizeOf(key: string, { at, end }: ReceivedHit): number {
-  return entryBytes + key.length + end - at
 }
 
 /** The version of a value, and the stream of the node that has sent it. */
