@@ -185,12 +185,13 @@ function emptyKeyError(cure: string): RingholdError {
 }
 
 /**
- * Returns whether a request comes from the SDK or the console. They clear without `all=true`, which nodes of 0.11.0
- * refuse. Two of their three marks suffice, because a proxy may change one, and another client may have one too.
+ * Returns whether a request comes from the SDK, which clears without `all=true` because nodes of 0.11.0 refuse it, or
+ * from that version's console. Other clients name their fleet too, so it takes a second mark. A proxy may change one.
  */
 function isOwnClient({ url, headers }: IncomingMessage): boolean {
-  const { 'user-agent': agent = 'ringhold-cli' } = headers
-  return [url?.endsWith('?'), headerNames.fleetId in headers, agent === 'ringhold-cli'].filter(Boolean).length >= 2
+  const agent = headers['user-agent']
+  const hasOwnHeaders = agent === undefined ? headers['accept-encoding'] === 'identity' : agent === 'ringhold-cli'
+  return headerNames.fleetId in headers && (hasOwnHeaders || url?.endsWith('?') === true)
 }
 
 function numberOf(digits: string | undefined): number | undefined {
