@@ -86,7 +86,7 @@ test('input that is ignored or probably misread gets a warning, and keeps its ex
   ]
   for (const [command, warning = /^(?!.*warning)/s] of rows)
     t.match(await called(command.split(' '), env), { code: 0, stderr: warning }, command)
-  t.match(await called(['clear', '--prefix', 'user:*'], env), { code: 2, stderr: /did you mean "user:"/ })
+  t.match(await called(['clear', '--prefix', 'user:*'], env), { code: 2, stderr: /leave out the "\*"/ })
   const unusable = { ...env, RINGHOLD_TLS_CERT: 'absent.pem', RINGHOLD_TLS_KEY: 'absent.pem' }
   t.match(await called(['keys'], unusable), { code: 0, stdout: /^user:1\n$/, stderr: /certificate is ignored/ })
 

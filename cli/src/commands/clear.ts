@@ -46,7 +46,10 @@ export async function clearCache(context: Context, { cache, ...selection }: Sele
       })) === false
     const isUnmatched = warning !== undefined && (await hasKeys(prefix, { includeStale: true })) === false
     if (isUnmatched && prefix?.endsWith('*'))
-      throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: warning, advice: 'Leave out the "*".' })
+      throw new RingholdError('RINGHOLD_BAD_OPTION', {
+        detail: `no key starts with ${JSON.stringify(prefix)}`,
+        advice: '--prefix is literal text, not a pattern, so leave out the "*".',
+      })
     await target.clear({ ...selection, timeoutMs })
     return { wasEmpty, isUnmatched, keptGroups: prefix !== undefined && (await hasKeys(groupPrefix)) }
   })

@@ -23,7 +23,7 @@ export function jsonOf(value: unknown, events?: ValueWarner, withTags?: (value: 
     json = JSON.stringify(withTags ? withTags(value) : value)
   } catch (cause) {
     throw badValue(
-      `the value cannot be serialized as JSON: ${cause instanceof Error ? cause.message : String(cause)}${/BigInt/.test(String(cause)) ? '; use the typedJson codec' : ''}`,
+      `the value cannot be serialized as JSON: ${cause instanceof Error ? cause.message : String(cause)}${/BigInt/.test(String(cause)) ? `; ${typedCure}` : ''}`,
       cause,
     )
   }
@@ -48,6 +48,7 @@ function hasTag(value: unknown): boolean {
   return typeof value === 'bigint' || types.isMap(value) || types.isSet(value) || types.isTypedArray(value)
 }
 
+const typedCure = 'use the typedJson codec in place of plain JSON'
 export const unawaited = 'the value is a promise or a query: await it first'
 export const unread = 'the value is a stream: read it first, and store its content'
 
@@ -71,8 +72,7 @@ export interface Methods {
 /** Returns an error message if a value's type shows that JSON would lose its content, or undefined otherwise. */
 function lossOf(value: unknown): string | undefined {
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : `${value} cannot be serialized as JSON`
-  if (typeof value === 'bigint')
-    return 'a BigInt cannot be serialized as JSON: store String(value), or use the typedJson codec'
+  if (typeof value === 'bigint') return `a BigInt cannot be serialized as JSON: store String(value), or ${typedCure}`
   if (typeof value !== 'object')
     return typeof value === 'boolean' ? undefined : `a value of type ${typeof value} cannot be serialized as JSON`
   if (value === null || Array.isArray(value)) return undefined
@@ -95,7 +95,8 @@ export function isAwaitable(value: unknown): boolean {
 }
 
 function collectionLoss(value: object): string {
-  return `JSON would drop the contents of ${kindNameOf(value)}: store [...value] or Object.fromEntries(value)`
+  const cure = hasTag(value) ? `, or ${typedCure}` : ''
+  return `JSON would drop the contents of ${kindNameOf(value)}: store [...value] or Object.fromEntries(value)${cure}`
 }
 
 /**

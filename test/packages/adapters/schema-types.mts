@@ -28,7 +28,9 @@ typeOf(await users.get('a')).is<User | undefined>(true)
 typeOf(await users.getOrSet('a', async () => ({ role: 'admin', born: '' }))).is<User>(true)
 typeOf(await users.getOrSet('a', () => find('a'), { ttlMs: ({ born }) => born.length })).is<User | undefined>(true)
 typeOf(await users.getOrSet('a', async () => (await find('a')) ?? null, { missingTtlMs: 1 })).is<User | null>(true)
-typeOf(await users.getOrSetMany(['a'], (keys) => keys.map((born) => ({ role: 'guest', born })))).is<User[]>(true)
+typeOf(await users.getOrSetMany(['a'], (keys) => new Map(keys.map((born) => [born, { role: 'guest', born }])))).is<
+  User[]
+>(true)
 typeOf(await users.wrap(find, { key: (id) => id })('a')).is<User | undefined>(true)
 await users.update('a', (user) => user && { ...user, born: user.born.toISOString() })
 await users.withLock('a', () => users.delete('a'))
