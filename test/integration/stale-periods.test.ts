@@ -104,7 +104,7 @@ const batchRows: [types: string, fields: object, reply: RegExp, after: string[]]
 /** The same for the routes below `/v1/caches/{cache}/`. */
 const httpRows: [routes: string, body: unknown, reply: RegExp, after: string[]][] = [
   ['GET keys/@', undefined, /^200 5$/, unchanged],
-  ['HEAD keys/@|HEAD keys|HEAD count', undefined, /^200/, unchanged],
+  ['HEAD keys/@|HEAD keys?limit=9|HEAD count', undefined, /^200/, unchanged],
   ['GET keys/@/fields|GET keys/@/members|HEAD keys/@/fields|HEAD keys/@/members', undefined, /^409/, unchanged],
   ['GET keys?prefix=@', undefined, /key:/, unchanged],
   ['GET count?prefix=@', undefined, /"count":1/, unchanged],

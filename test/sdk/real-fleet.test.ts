@@ -179,7 +179,7 @@ testEachTransport('increment, touch and take work on real nodes', async (t, tran
   await t.rejects(cache.increment('cart'), { code: 'RINGHOLD_NOT_A_NUMBER' })
   t.equal(await cache.touch('cart', { ttlMs: 3_600_000 }), true)
   t.ok(((await cache.getEntry('cart'))?.ttlMs ?? 0) <= 3_600_000)
-  t.strictSame(await cache.getAndTouch('cart', { ttlMs: null }), ['book'])
+  t.strictSame(await cache.getAndTouch('cart'), ['book'])
   t.ok(((await cache.getEntry('cart'))?.ttlMs ?? 0) > 3_600_000)
   await cache.getOrSet('kept', () => 5, { ttlMs: 40_000, staleMs: 40_000 })
   t.equal(await cache.touch('kept', { ttlMs: 30_000 }), true, 'touch works on an entry with a stale period')
@@ -190,11 +190,7 @@ testEachTransport('increment, touch and take work on real nodes', async (t, tran
     [['book']],
   )
   t.strictSame(
-    [
-      await cache.touch('cart', { ttlMs: null }),
-      await cache.getAndTouch('cart', { ttlMs: null }),
-      await cache.take('cart'),
-    ],
+    [await cache.touch('cart'), await cache.getAndTouch('cart'), await cache.take('cart')],
     [false, undefined, undefined],
   )
 })
