@@ -251,6 +251,60 @@ test("the console's actions", async (t) => {
     await press(page, 'Find', 'The cache name "" is invalid.')
   })
 
+  await inCache('the editor stays true when its key changes, or a request fails late', 'changing', async (t, page) => {
+    answerDialogs(page)
+    const cache = client.cache('changing')
+    await page.route('**/entries/read', (route) => route.abort(), { times: 1 })
+    await button(page, 'New key').click()
+    await input(page, 'Key').fill('session')
+    await press(page, 'Save', 'could not be read back')
+    t.notOk(await input(page, 'Key').isVisible(), 'the form no longer takes another name')
+    await press(page, 'Reload', /^Version/)
+
+    await openView(page, 'nodes')
+    await cache.set('session', 'new')
+    await openView(page, 'keys')
+    await until(async () => (await input(page, 'Value').inputValue()) === 'new', 'the current value')
+    await input(page, 'Value').fill('edited')
+    await cache.getAndTouch('session', { ttlMs: 3_600_000 })
+    await press(page, 'Save', /^Saved.* TTL: 60 min/)
+    t.equal(await cache.get('session'), 'edited', 'a renewed TTL is not a conflict')
+
+    let saves = 0
+    await page.route('**/entries/save', async (route) => {
+      await cache.touch('session', { ttlMs: 3_600_000 + ++saves })
+      await route.continue()
+    })
+    await input(page, 'Value').fill('too busy')
+    await press(page, 'Save', /^Not saved/)
+    t.equal(saves, 5, 'the attempts are limited')
+
+    await page.route('**/entries/delete', async (route) => {
+      await button(page, 'Close').click()
+      await route.abort()
+    })
+    await press(page, 'Delete', 'Key “session” in cache “changing”: The delete failed.')
+  })
+
+  await client
+    .cache('large')
+    .setMany(Array.from({ length: 12_000 }, (_, at) => [`${at < 11_000 ? 'k' : 'l'}:${at}`, 1]))
+  await inCache('a large cache is counted by the nodes, and leaving cancels a count', 'large', async (t, page) => {
+    const dialogs = answerDialogs(page)
+    await page.route('**/count?*', () => input(page, 'Cache').fill('other'), { times: 1 })
+    await press(page, 'Delete matching keys', 'you left the search during the count')
+    await input(page, 'Cache').fill('large')
+    dialogs.accepts = false
+    for (const prefix of ['', 'k:']) {
+      await input(page, 'Key prefix or pattern').fill(prefix)
+      await press(page, 'Delete matching keys', /^Nothing was deleted\.$/)
+    }
+    t.strictSame(dialogs.texts, [
+      'Delete all keys (at least 12,000) in cache “large”?',
+      'Delete at least 11,000 keys starting with “k:” in cache “large”?',
+    ])
+  })
+
   const temporary = client.cache('temporary')
   await temporary.setMany(Array.from({ length: 3_000 }, (_, at) => [`s:${at}:tmp`, 1]))
   await inCache('a pattern delete says where it stopped, and survives a crash', 'temporary', async (t, page) => {

@@ -241,6 +241,8 @@ export function conditionOf(
       ? 'some keys lack a copy, because memory is short'
       : 'the remaining keys are fully replicated'
     const isRepairing = isMissing || having('moving').length > 0 || differences.length > 0
+    if (Math.min(copies, present.length) < 2)
+      return { level: 'bad', text: `${subject(dead, 'is', 'are')} dead; no remaining key has a replica.` }
     const rest = isRepairing ? 'the other nodes are re-replicating the affected keys' : copied
     return { level: 'bad', text: `${subject(dead, 'is', 'are')} dead; ${rest}.` }
   }

@@ -247,13 +247,16 @@ test('if the nodes require an access token, the console asks for one, and reads 
 })
 
 test('an event stream ends after the events so far, and the next one resumes it', async (t) => {
-  const { send } = await open(t)
-  const idsAfter = async (id?: string) => {
-    const { text } = await send('GET', '/v1/events', { headers: id === undefined ? {} : { 'last-event-id': id } })
-    return text.match(/(?<=^id: ).*/gm) ?? []
-  }
-  const [first] = (await until(async () => (await idsAfter()).join(), 'an event')).split(',')
-  t.notOk((await idsAfter(first)).includes(first as never))
+  const { console, send } = await open(t)
+  const streamWith = (type: string, headers = {}) =>
+    until(async () => {
+      const { text } = await send('GET', '/v1/events', { headers })
+      return text.includes(`event: ${type}`) ? text : undefined
+    }, `an event of the type ${type}`)
+  const ids = (await streamWith('ring')).match(/(?<=^id: ).*/gm) as string[]
+  await send('POST', '/entries/clear', { body: { cache: 'shop' }, headers: keyOf(console) })
+  const later = await streamWith('cut', { 'last-event-id': ids.at(-1) })
+  t.notOk(ids.some((id) => later.includes(`id: ${id}\n`)))
 })
 
 test('the proxy tries the next node after a refused connection, but not after a request may have arrived', async (t) => {

@@ -36,18 +36,19 @@ function node(
 }
 
 test('the health summary describes the most severe condition', async (t) => {
-  const [a, b] = [node('a', 'alive'), node('b', 'alive')]
+  const [a, b, d] = [node('a', 'alive'), node('b', 'alive'), node('d', 'alive')]
   const rows: [nodes: NodeSnapshot[], level: string, text: RegExp][] = [
     [[a, b], 'good', /^Healthy: 2 nodes agree on the ring, and every key is stored on 2 of them\.$/],
     [[a], 'good', /^One node is up\./],
     [[a, b, node('c', 'left')], 'good', /2 nodes/],
-    [[a, node('b', 'dead')], 'bad', /^b is dead; the remaining keys are fully replicated/],
+    [[a, node('b', 'dead')], 'bad', /^b is dead; no remaining key has a replica/],
+    [[a, d, node('b', 'dead')], 'bad', /^b is dead; the remaining keys are fully replicated/],
     [
-      [node('a', 'alive', { missing: 5 }), node('b', 'dead'), node('c', 'dead')],
+      [node('a', 'alive', { missing: 5 }), d, node('b', 'dead'), node('c', 'dead')],
       'bad',
       /^b and c are dead; .*re-replicating/,
     ],
-    [[node('a', 'alive', { moving: 5 }), node('b', 'dead')], 'bad', /^b is dead; .*re-replicating/],
+    [[node('a', 'alive', { moving: 5 }), d, node('b', 'dead')], 'bad', /^b is dead; .*re-replicating/],
     [[a, node('b', 'unreachable'), node('c', 'dead')], 'bad', /^b is not responding\.$/],
     [
       ['b', 'c', 'd', 'e', 'f'].map((name) => node(name, 'unreachable')),
@@ -58,7 +59,7 @@ test('the health summary describes the most severe condition', async (t) => {
     [[a, node('b', 'alive', { missing: 1 })], 'busy', /under-replicated/],
     [[a, node('b', 'alive', { evictions: 1 })], 'busy', /^b is out of memory and evicting/],
     [[a, node('b', 'alive', { underReplicatedEntries: 1 })], 'busy', /^Some keys lack a copy/],
-    [[node('a', 'alive', { underReplicatedEntries: 1 }), node('b', 'dead')], 'bad', /dead; some keys lack a copy/],
+    [[node('a', 'alive', { underReplicatedEntries: 1 }), d, node('b', 'dead')], 'bad', /dead; some keys lack a copy/],
     [[a, b, node('c', 'joining')], 'busy', /^c is joining and being filled/],
     [[node('a', 'joining')], 'busy', /No node is ready/],
   ]

@@ -33,16 +33,16 @@ export function actionButton(
 /** Makes a control usable only while the page may make changes, or never if `isFixed` is true. */
 export function guarded<T extends Control>(live: Live, control: T, isFixed = false): T {
   control.dataset.guard = isFixed ? 'fixed' : 'key'
-  showAccess(live, control)
+  updateControl(live, control)
   return control
 }
 
 /** Brings all guarded controls up to date with the page's access. */
 export function updateGuarded(live: Live): void {
-  for (const control of document.querySelectorAll<Control>('[data-guard]')) showAccess(live, control)
+  for (const control of document.querySelectorAll<Control>('[data-guard]')) updateControl(live, control)
 }
 
-function showAccess({ canChange }: Live, control: Control): void {
+function updateControl({ canChange }: Live, control: Control): void {
   control.toggleAttribute(
     'readOnly' in control ? 'readonly' : 'disabled',
     !canChange || control.dataset.guard === 'fixed',

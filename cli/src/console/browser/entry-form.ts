@@ -37,6 +37,9 @@ const jsonNote = ' The JSON is indented here, and stored on one line.'
 /** The height of the Value field in lines. It grows with the value. */
 const valueLines = { min: 6, max: 20 }
 
+/** How often a save is tried while other clients keep renewing the key's TTL. */
+const savesMax = 5
+
 type Field = HTMLInputElement | HTMLTextAreaElement
 
 /**
@@ -51,8 +54,8 @@ interface Target {
 }
 
 export interface EntryFormListeners {
-  /** Is called after the form has stored or deleted an entry, with a sentence if the form has closed. */
-  readonly onChange: (message: string) => void
+  /** Is called after the form has tried to change an entry, with a sentence if the form can no longer show the result. */
+  readonly onChange: (message: string, level?: 'bad') => void
   /** Is called when the form shows another key, or closes. */
   readonly onToggle: () => void
   /** Is called when the form closes while it has the focus, with the key that it showed. */
@@ -96,8 +99,10 @@ export class EntryForm {
   constructor(live: Live, listeners: EntryFormListeners) {
     this.#live = live
     this.#listeners = listeners
-    const save = () => this.#status.run('Saving …', () => this.#store())
-    this.#save = actionButton(live, 'Save', save, { type: 'submit', class: 'main' })
+    this.#save = actionButton(live, 'Save', () => this.#change('Saving …', () => this.#store()), {
+      type: 'submit',
+      class: 'main',
+    })
     this.#delete = actionButton(live, 'Delete', () => this.#remove())
     this.#ttl.addEventListener('input', () => {
       this.#isTtlTyped = true
@@ -161,6 +166,11 @@ export class EntryForm {
     }
   }
 
+  /** Reads the entry again, unless that would drop unsaved edits. */
+  reread(): void {
+    if (this.key !== undefined && !this.isEdited) void this.open(this.#target.cache, this.key)
+  }
+
   /** Closes the form. Returns false, and stays open, if the user wants to keep unsaved edits. */
   close(): boolean {
     if (!mayDiscard(this.isEdited)) return false
@@ -179,6 +189,7 @@ export class EntryForm {
     const { key } = this.#target
     this.element.hidden = true
     this.#target = { cache: '' }
+    this.#status.abort()
     this.#listeners.onToggle()
     if (hasFocus) this.#listeners.onLeave(key)
   }
@@ -233,14 +244,31 @@ export class EntryForm {
     this.#valueField.hidden = contents !== undefined
     this.#save.textContent = view ? 'Save TTL and tags' : 'Save'
     this.#delete.textContent = view ? 'Delete key' : 'Delete'
-    // The state of a group, a limiter, a lock or a stale value depends on its TTL, so none of its fields can be edited.
-    // Neither can a key that has not been read, because its fields are empty.
-    const isReadOnly =
-      entry === undefined
-        ? key !== undefined
-        : entry.encoding === 'group' || entry.facts !== undefined || entry.state !== undefined
-    this.#save.hidden = isReadOnly
-    for (const field of fields) guarded(this.#live, field, isReadOnly || (view !== undefined && field === this.#type))
+    this.#save.hidden = isReadOnly(this.#target)
+    this.#guardFields(false)
+  }
+
+  #guardFields(isBusy: boolean): void {
+    const isFixed = isBusy || isReadOnly(this.#target)
+    for (const field of this.#loaded.keys())
+      guarded(this.#live, field, isFixed || (field === this.#type && this.#target.view !== undefined))
+  }
+
+  /**
+   * Runs a save or a delete. The fields are read-only meanwhile, because its result replaces them. If the form has moved
+   * on when it fails, the failure goes to the view.
+   */
+  #change(loadingText: string, task: () => Promise<string>): Promise<void> {
+    const name = nameOf({ ...this.#target, key: this.#target.key ?? this.#key.value })
+    this.#guardFields(true)
+    return this.#status.run(loadingText, (signal) =>
+      task()
+        .catch((error: Error) => {
+          if (signal.aborted) this.#listeners.onChange(`Key ${name}: ${error.message}`, 'bad')
+          throw error
+        })
+        .finally(() => this.#guardFields(false)),
+    )
   }
 
   /** Returns the table of a collection. It keeps its search and its page when the entry is reloaded. */
@@ -258,10 +286,10 @@ export class EntryForm {
   async #store(): Promise<string> {
     const target = this.#target
     const { cache, key = this.#key.value } = target
-    const [path, edit] = target.view
-      ? ['/collections/settings', this.#settingsEdit(target.view)]
-      : ['/entries/save', this.#edit()]
-    const result = await this.#live.ask<string>('POST', path, { cache, key, ...edit }).catch(failWith('Saving failed.'))
+    const saving = target.view
+      ? this.#live.ask<string>('POST', '/collections/settings', { cache, key, ...this.#settingsEdit(target.view) })
+      : this.#saveValue({ ...target, key }, this.#edit())
+    const result = await saving.catch(failWith('Saving failed.'))
     if (result === 'busy')
       throw new Error(
         'Not saved: removing a tag or the TTL rewrites the key, and other clients keep changing it. Try again when it is less busy.',
@@ -279,8 +307,25 @@ export class EntryForm {
     target.key = key
     this.#listeners.onToggle()
     this.#listeners.onChange('')
-    const summary = await this.#load(target).catch(() => 'The key could not be read back.')
+    const summary = await this.#load(target).catch(() => {
+      if (target === this.#target && !target.view) this.#show(undefined)
+      return 'The key could not be read back.'
+    })
     return `Saved. ${summary}${unsavedText(target.view)}`
+  }
+
+  /** Saves an edit. A changed TTL, as in a sliding session, gives the key a new version but is not a conflict. */
+  async #saveValue(target: Target, edit: EntryEdit): Promise<string> {
+    const { cache, key, entry } = target
+    const contentsOf = ({ value, encoding, contentType, tags, state }: ShownEntry) =>
+      JSON.stringify([value, encoding, contentType, tags, state])
+    for (let [version, saves] = [edit.version, 1]; ; saves++) {
+      const result = await this.#live.ask<string>('POST', '/entries/save', { cache, key, ...edit, version })
+      if (result !== 'conflict' || entry === undefined || saves === savesMax) return result
+      const current = await this.#read(target).catch(() => undefined)
+      if (current === undefined || contentsOf(current) !== contentsOf(entry)) return result
+      version = current.version
+    }
   }
 
   #edit(): EntryEdit {
@@ -307,7 +352,7 @@ export class EntryForm {
     const target = this.#target
     const { cache, key, entry } = target
     if (!confirm(`Delete ${nameOf(target)}?`)) return
-    await this.#status.run('Deleting …', async () => {
+    await this.#change('Deleting …', async () => {
       const count = await this.#live
         .ask<number>('POST', '/entries/delete', { cache, keys: [key] })
         .catch(failWith('The delete failed.'))
@@ -323,6 +368,15 @@ export class EntryForm {
       return ''
     })
   }
+}
+
+/**
+ * Returns whether no field can be edited. That applies to a key that has not been read, and to a group, a limiter, a lock
+ * and a stale value, whose state depends on the TTL.
+ */
+function isReadOnly({ key, entry }: Target): boolean {
+  if (entry === undefined) return key !== undefined
+  return entry.encoding === 'group' || entry.facts !== undefined || entry.state !== undefined
 }
 
 function nameOf({ cache, key = '' }: Target): string {

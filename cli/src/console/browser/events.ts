@@ -59,6 +59,8 @@ export function events(): Component<FleetSnapshot> {
   }
   const open = () => {
     openedAt = performance.now()
+    // A new stream replays the whole history too.
+    currentSource = undefined
     feed = openStream('/v1/events')
     for (const [type, sentenceOf] of Object.entries(sentences)) {
       feed.addEventListener(type, ({ data }) => take(sentenceOf, data))

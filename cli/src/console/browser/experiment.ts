@@ -41,9 +41,10 @@ export class Experiment {
   readonly #awaited = new Map<string, Step & { readonly isStart: boolean }>()
   /** The latest step, until the keys have been counted after it. */
   #uncounted: Step | undefined
-  /** The number of the experiment's keys at the latest count. */
+  /** The number of the experiment's keys at the latest count. Undefined if writes since then could hide a loss. */
   #keys: number | undefined
   #isCounting = false
+  #isWriting = false
 
   constructor(live: Live) {
     this.#live = live
@@ -54,6 +55,15 @@ export class Experiment {
   }
 
   async write(): Promise<void> {
+    this.log(`Writing ${plural(keysToWrite, 'key')} …`)
+    this.#keys = undefined
+    this.#isWriting = true
+    await this.#writeKeys().finally(() => {
+      this.#isWriting = false
+    })
+  }
+
+  async #writeKeys(): Promise<void> {
     const since = performance.now()
     let stored = 0
     for (let first = 1; first <= keysToWrite; first += keysAtOnce) {
@@ -68,8 +78,6 @@ export class Experiment {
     }
     const failed = stored < keysToWrite ? ` ${plural(keysToWrite - stored, 'write')} failed.` : ''
     this.log(`Stored ${plural(stored, 'key')} in ${elapsedText({ since })}.${failed}`)
-    // A count during a recovery would hide a loss.
-    this.#keys = this.#uncounted ? Math.max(stored, this.#keys ?? 0) : await this.#count()
   }
 
   async kill(node: string): Promise<void> {
@@ -105,7 +113,8 @@ export class Experiment {
   }
 
   async #step(request: { action: string; node?: string; signal?: string }, failure: string): Promise<Change> {
-    if (this.#uncounted === undefined) this.#keys = this.#live.picture ? await this.#count() : undefined
+    if (this.#uncounted === undefined)
+      this.#keys = this.#live.picture && !this.#isWriting ? await this.#count() : undefined
     const since = performance.now()
     const change = await this.#live.ask<Change>('POST', '/supervisor', request).catch(failWith(failure))
     if (!change.changed) return change
@@ -115,7 +124,7 @@ export class Experiment {
   }
 
   async #countAfter(step: Step, picture: FleetSnapshot): Promise<void> {
-    if (this.#isCounting) return
+    if (this.#isCounting || this.#isWriting) return
     const recovery = `The fleet settled after ${elapsedText(step)}, ${copiesText(picture)}.`
     this.#isCounting = true
     const keys = await this.#count()

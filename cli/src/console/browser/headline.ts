@@ -16,7 +16,7 @@ const accessTexts = {
   missing:
     'Read-only: to make changes in this tab, open the full address that the console printed, with its #key part.',
   outdated:
-    'Read-only: the console has restarted, or this key is wrong. Open the address that it printed at its latest start.',
+    'Read-only: the console has restarted, or this key is wrong. Paste the address from its latest start into this tab.',
 }
 
 /** Says why the page may not make changes, if that is so. */

@@ -2,16 +2,17 @@
  * The Keys view: search a cache by prefix or glob pattern, and view, edit or delete its entries. The list, the editor and
  * every action belong to the cache that the form shows.
  */
-import { plural } from '../../output/format.ts'
+import { listText, plural } from '../../output/format.ts'
 import type { ListedEntry } from '../entries.ts'
 import type { KeyQuery, KeySearch } from '../key-search.ts'
 import { actionButton, failWith, guarded } from './actions.ts'
-import { el, field, KeyedList, type ViewPart } from './elements.ts'
+import { el, field, type ViewPart } from './elements.ts'
 import { EntryForm } from './entry-form.ts'
 import { keyButton, keysFragmentOf, visibleText, wantedIn } from './key-links.ts'
 import { type KeyRow, keyTable } from './key-table.ts'
 import type { Live } from './live.ts'
-import { type Location, SelectedKeys } from './selected-keys.ts'
+import type { LocatedKey } from './locate.ts'
+import { SelectedKeys } from './selected-keys.ts'
 import { StatusLine } from './status-line.ts'
 
 const keysPerPage = 50
@@ -20,11 +21,6 @@ const placeholders = { prefix: 'user:', pattern: 'user:*:cart' }
 export function keys(live: Live): ViewPart {
   const plain = { autocomplete: 'off', spellcheck: 'false' }
   const cache = el('input', { id: 'cache', list: 'caches', ...plain, input: () => leaveCache(), change: () => find() })
-  const caches = el('datalist', { id: 'caches' })
-  const cacheNames = new KeyedList<string>(caches, String, (value) => ({
-    element: el('option', { value }),
-    update: () => undefined,
-  }))
   const by = el(
     'select',
     { id: 'search-by', change: () => find() },
@@ -36,14 +32,17 @@ export function keys(live: Live): ViewPart {
   const [status, deleteStatus, tagStatus] = [new StatusLine(), new StatusLine(), new StatusLine()]
   const groupNote = el('p', { class: 'note', hidden: '' })
   const form = new EntryForm(live, {
-    onChange: (message) => {
-      if (!isDeleting) deleteStatus.show(message)
+    onChange: (message, level) => {
+      if (!deletion) deleteStatus.show(message, level)
       refresh()
     },
     onToggle: () => showAddress(),
     onLeave: (key) => (buttonOf(key) ?? text).focus(),
   })
-  const open = (key: string | undefined) => void form.open(selection.cache, key)
+  const open = (key: string | undefined) => {
+    if (!deletion) deleteStatus.show('')
+    void form.open(selection.cache, key)
+  }
   const table = keyTable(live, open)
   const more = el('button', { type: 'button', class: 'more', hidden: '', click: () => listMore() }, 'Show more')
 
@@ -54,7 +53,8 @@ export function keys(live: Live): ViewPart {
   /** The URL fragment that the view shows. Undefined while the view is hidden. */
   let fragment: string | undefined
   let drawnRing: unknown
-  let isDeleting = false
+  /** The delete of matching keys that is in flight. Aborting it cancels only its count. */
+  let deletion: AbortController | undefined
   let isPaused = false
 
   const buttonOf = (key: string | undefined) =>
@@ -70,7 +70,7 @@ export function keys(live: Live): ViewPart {
     history.replaceState(undefined, '', keysFragmentOf({ ...selection, key: form.key }))
     fragment = location.hash
   }
-  const showGroups = ({ groups, group }: Location) => {
+  const showGroups = ({ groups, group }: LocatedKey) => {
     groupNote.hidden = !groups
     groupNote.replaceChildren(
       'In this cache, Redis keys with a hash tag are stored in groups. A search or a delete does not look inside them, so use SCAN and DEL on the Redis port.',
@@ -100,10 +100,12 @@ export function keys(live: Live): ViewPart {
       }
       show()
       more.hidden = current.isDone
-      return summaryOf(selection, current, found.size)
+      return summaryOf(live, selection, current, found.size)
     })
   const listMore = () => list(rows.size + keysPerPage)
   const refresh = () => {
+    // The user may have typed another cache's name, and not yet selected Find.
+    if (cache.value !== selection.cache) return
     search = undefined
     void list(Math.ceil(Math.max(1, rows.size) / keysPerPage) * keysPerPage)
   }
@@ -113,14 +115,13 @@ export function keys(live: Live): ViewPart {
     rows = new Map()
     showRows()
     more.hidden = groupNote.hidden = true
-    if (!isDeleting) deleteStatus.show('')
+    if (deletion) deletion.abort()
+    else deleteStatus.show('')
   }
-  /** Takes a cache's keys off the screen as soon as the user changes its name, unless that would drop unsaved edits. */
+  /** Takes a cache's keys off the screen as soon as the user changes its name, unless the editor has unsaved edits. */
   const leaveCache = () => {
-    if (!form.close()) {
-      cache.value = selection.cache
-      return
-    }
+    if (form.isEdited) return
+    form.close()
     clearList()
     status.abort()
     status.show('Select Find to list the keys of this cache.')
@@ -147,13 +148,16 @@ export function keys(live: Live): ViewPart {
   const deleteMatches = async () => {
     if (!find()) return
     const target = selection
-    isDeleting = true
+    deletion = new AbortController()
+    const { signal } = deletion
     await deleteStatus.run('Counting the keys …', async () => {
-      const { text, deleted } = await target.delete((text) => deleteStatus.show(text, 'loading')).finally(refresh)
+      const { text, deleted } = await target
+        .delete(signal, (text) => deleteStatus.show(text, 'loading'))
+        .finally(refresh)
       if (deleted) form.closeIf(target.cache, ({ key }) => deleted.matches(key))
       return text
     })
-    isDeleting = false
+    deletion = undefined
   }
   const invalidate = async () => {
     const body = { cache: selection.cache, tag: tag.value }
@@ -177,10 +181,11 @@ export function keys(live: Live): ViewPart {
     const isSameKey = cache === selection.cache && key === form.key
     if (isReturn) refresh()
     else if ((isSameKey || form.close()) && select(cache, query) && !isSameKey && key !== undefined) open(key)
+    if (isSameKey) form.reread()
     showAddress()
   }
   addEventListener('beforeunload', (event) => {
-    if (isDeleting || form.isEdited) event.preventDefault()
+    if (deletion || form.isEdited) event.preventDefault()
   })
 
   return {
@@ -194,7 +199,6 @@ export function keys(live: Live): ViewPart {
         field('Cache', cache),
         field('Search by', by),
         field('Key prefix or pattern', text),
-        caches,
         el('button', { class: 'main' }, 'Find'),
         actionButton(live, 'New key', () => open(undefined)),
         actionButton(live, 'Delete matching keys', deleteMatches),
@@ -209,11 +213,10 @@ export function keys(live: Live): ViewPart {
       tagStatus.element,
     ),
     update: (picture) => {
-      cacheNames.update(picture.contents?.caches.map(({ name }) => name) ?? [])
       if (location.hash !== fragment) navigate()
       else if (isPaused) {
         refresh()
-        if (form.key !== undefined && !form.isEdited) open(form.key)
+        form.reread()
       }
       isPaused = false
       if (drawnRing !== live.ringOf(picture)) showRows()
@@ -225,15 +228,20 @@ export function keys(live: Live): ViewPart {
     },
     close: () => {
       fragment = undefined
+      deletion?.abort()
       status.abort()
     },
   }
 }
 
-function summaryOf({ cache, query }: SelectedKeys, search: KeySearch, count: number): string {
+function summaryOf(live: Live, { cache, query }: SelectedKeys, search: KeySearch, count: number): string {
   if (!search.isDone) return `Showing the first ${plural(count, 'key')}. Sorting applies only to these.`
   if (count > 0) return `Showing ${plural(count, 'key')}.`
-  if (query.text === '') return `The cache “${cache}” is empty, or has never been used.`
+  if (query.text === '') {
+    const others = live.picture?.contents?.caches.filter(({ name, keys }) => name !== cache && keys > 0) ?? []
+    const hint = others.length > 0 ? ` There are keys in ${listText(others.map(({ name }) => `“${name}”`))}.` : ''
+    return `The cache “${cache}” is empty, or has never been used.${hint}`
+  }
   if (query.by === 'pattern')
     return 'No keys match this pattern. It must match the whole key, and a backslash makes the next character literal.'
   return `No keys start with this prefix.${query.text.includes('*') ? ' To use * as a wildcard, search by pattern.' : ''}`

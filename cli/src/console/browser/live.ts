@@ -22,7 +22,7 @@ const pollMsMax = 60_000
 const consoleLoss: Loss = {
   text: 'The console does not respond.',
   advice:
-    'If it has stopped, start it again, and open the new address that it prints. This page keeps trying to reconnect.',
+    'If it has stopped, start it again, and open the new address that it prints. Paste it into this tab to keep unsaved edits.',
 }
 
 /** A cache to open in the Keys view, optionally with a key. */

@@ -5,7 +5,7 @@
 import { updateGuarded } from './actions.ts'
 import { caches } from './caches.ts'
 import { clients } from './clients.ts'
-import { el, type ViewPart } from './elements.ts'
+import { el, KeyedList, type ViewPart } from './elements.ts'
 import { events } from './events.ts'
 import { Experiment } from './experiment.ts'
 import { experimentView } from './experiment-view.ts'
@@ -51,6 +51,10 @@ const views: Readonly<Record<string, View>> = {
 const main = document.querySelector('main') as HTMLElement
 const menu = document.querySelector('header nav') as HTMLElement
 const questions = document.querySelector('#questions') as HTMLElement
+const cacheNames = new KeyedList<string>(document.querySelector('#caches') as HTMLElement, String, (value) => ({
+  element: el('option', { value }),
+  update: () => undefined,
+}))
 const diagnose = el('a', { href: '#misses' }, 'Diagnose')
 const links = Object.entries(views).map(([name, { title, isLocal = false, isQuestion }]) => {
   const link = el('a', { href: `#${name}` }, title)
@@ -106,6 +110,7 @@ function draw(): void {
   showHeadline(live)
   showAccess(live)
   outagePart.update(loss)
+  cacheNames.update(picture?.contents?.caches.map(({ name }) => name) ?? [])
   const [asked = ''] = location.hash.slice(1).split('?')
   const name = Object.hasOwn(views, asked) && (isLocal || !views[asked]?.isLocal) ? asked : 'overview'
   const wanted = views[name] as View

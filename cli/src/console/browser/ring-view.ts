@@ -5,9 +5,9 @@ import type { FleetSnapshot } from '../fleet-snapshot.ts'
 import { type Component, el, field, setText } from './elements.ts'
 import { visibleText } from './key-links.ts'
 import type { Live } from './live.ts'
+import { type LocatedKey, locate } from './locate.ts'
 import { chip, nodeName } from './node-name.ts'
 import { RingCanvas } from './ring-canvas.ts'
-import { type Location, locate } from './selected-keys.ts'
 import { StatusLine } from './status-line.ts'
 import { numberColumn, Table } from './table.ts'
 
@@ -24,7 +24,7 @@ export function ringView(live: Live): Component<FleetSnapshot> {
   const picture = new RingCanvas(live.colours)
   const middle = el('p', { class: 'middle', 'aria-hidden': 'true' })
   const typed = { autocomplete: 'off', spellcheck: 'false', input: () => void find() }
-  const cache = el('input', { id: 'ring-cache', value: 'default', ...typed })
+  const cache = el('input', { id: 'ring-cache', value: 'default', list: 'caches', ...typed })
   const input = el('input', { id: 'ring-key', placeholder: 'user:42', ...typed })
   const status = new StatusLine()
   const way = el('ol', { class: 'way' })
@@ -119,7 +119,7 @@ export function ringView(live: Live): Component<FleetSnapshot> {
 }
 
 /** Returns the stored key that decides where a key is held, and a sentence if that is not obvious. */
-function entryOf(typed: string, { key, group, groups }: Location): { key: string; reason: string } {
+function entryOf(typed: string, { key, group, groups }: LocatedKey): { key: string; reason: string } {
   if (group !== undefined && groups) {
     const reason = `Redis clients store this key in the group ${visibleText(group)}, which is shown here. The SDK and HTTP would store it outside the group.`
     return { key: group, reason }

@@ -1,27 +1,15 @@
 /** The keys that a search selects in a cache: how they are listed, counted and deleted. */
 import { countText, plural } from '../../output/format.ts'
-import type { KeyLocation } from '../key-location.ts'
 import { type KeyPage, type KeyQuery, KeySearch } from '../key-search.ts'
 import { failWith } from './actions.ts'
 import { visibleText } from './key-links.ts'
 import { cachePath, type Live } from './live.ts'
+import { type LocatedKey, locate } from './locate.ts'
 
 const keysPerCount = 10_000
 const keysPerDelete = 500
 /** The number of characters of a search that a question or a message quotes. */
 const quotedChars = 200
-
-/** Where a key is stored. `groups` is undefined if the page cannot see the cache's settings. */
-export type Location = KeyLocation & { readonly groups: boolean | undefined }
-
-/** Returns the stored forms of a key, and whether its cache groups by hash tag. Rejects for an invalid cache name. */
-export async function locate(live: Live, cache: string, key: string, signal?: AbortSignal): Promise<Location> {
-  const location = await live.ask<KeyLocation>('POST', '/entries/locate', { cache, key }, signal)
-  const contents = live.picture?.contents
-  const settings = contents?.caches.find(({ name }) => name === cache)?.settings
-  const isKnown = settings !== undefined || contents?.truncated === false
-  return { ...location, groups: location.alwaysGroups || (isKnown ? settings?.groupByHashTag === true : undefined) }
-}
 
 export class SelectedKeys {
   readonly cache: string
@@ -35,7 +23,7 @@ export class SelectedKeys {
   }
 
   /** Starts a search. A prefix that is too long for a key stands for the shortened form of that key. */
-  async search(signal?: AbortSignal): Promise<{ search: KeySearch; location: Location }> {
+  async search(signal?: AbortSignal): Promise<{ search: KeySearch; location: LocatedKey }> {
     const { by, text } = this.query
     const location = await locate(this.#live, this.cache, text, signal)
     return { search: new KeySearch({ by, text: by === 'prefix' ? location.key : text }), location }
@@ -47,17 +35,26 @@ export class SelectedKeys {
 
   /**
    * Counts the keys, asks the user, and deletes them. Returns what has happened, and the search if it has deleted keys.
-   * The nodes clear a prefix in one call, but the matches of a pattern are deleted by name.
+   * The nodes clear a prefix in one call, but the matches of a pattern are deleted by name. `signal` cancels only the
+   * count.
    */
-  async delete(showProgress: (text: string) => void): Promise<{ text: string; deleted?: KeySearch }> {
-    const { search, location, count, matches } = await this.#count(showProgress).catch(failWith('Nothing was deleted.'))
+  async delete(
+    signal: AbortSignal,
+    showProgress: (text: string) => void,
+  ): Promise<{ text: string; deleted?: KeySearch }> {
+    const counted = await this.#count(signal, showProgress).catch((error: Error) =>
+      signal.aborted ? undefined : failWith('Nothing was deleted.')(error),
+    )
+    if (counted === undefined) return { text: 'Nothing was deleted, because you left the search during the count.' }
+    const { search, location, count, matches } = counted
+    const keys = this.#describe(count, search.isDone)
     const kept = location.groups ? ' Redis keys inside groups were not searched.' : ''
-    if (count === 0) return { text: `Nothing was deleted, because there are ${this.#describe(0)}.${kept}` }
+    if (count === 0) return { text: `Nothing was deleted, because there are ${keys}.${kept}` }
     const groups = location.groups ? ' A group counts as one key, and all Redis keys in it are deleted with it.' : ''
-    if (!confirm(`Delete ${this.#describe(count)}?${groups}`)) return { text: 'Nothing was deleted.' }
+    if (!confirm(`Delete ${keys}?${groups}`)) return { text: 'Nothing was deleted.' }
     const again = 'Select Delete matching keys again to delete the rest.'
     if (search.isPrefix) {
-      showProgress(`Deleting ${this.#describe(count)} …`)
+      showProgress(`Deleting ${keys} …`)
       await this.#clear(search.prefix).catch(failWith(`The delete failed, and may have removed some keys. ${again}`))
     }
     for (let done = 0; done < matches.length; done += keysPerDelete) {
@@ -67,20 +64,28 @@ export class SelectedKeys {
         .ask('POST', '/entries/delete', { cache: this.cache, keys: matches.slice(done, done + keysPerDelete) })
         .catch(failWith(`The delete stopped after at least ${progress}. ${again}`))
     }
-    return { text: `Deleted ${this.#describe(count)}.${this.query.text === '' ? '' : kept}`, deleted: search }
+    return { text: `Deleted ${keys}.${this.query.text === '' ? '' : kept}`, deleted: search }
   }
 
-  /** Counts by listing, because the nodes' own count leaves out stale values and cached misses. */
-  async #count(showProgress: (text: string) => void) {
-    const { search, location } = await this.search()
+  /**
+   * Counts by listing, because the nodes' own count leaves out stale values and cached misses. It uses that count only for
+   * a prefix with more than `keysPerCount` keys, which would take long to list. The search is then not done.
+   */
+  async #count(signal: AbortSignal, showProgress: (text: string) => void) {
+    const { search, location } = await this.search(signal)
     const matches: string[] = []
     let count = 0
-    while (!search.isDone) {
-      await search.step(keysPerCount, this.pageReader(), async (keys) => {
+    while (!search.isDone && !(search.isPrefix && count >= keysPerCount)) {
+      await search.step(keysPerCount, this.pageReader(signal), async (keys) => {
         count += keys.length
         if (!search.isPrefix) matches.push(...keys)
       })
       showProgress(`Counting the keys … Found ${countText(count)}.`)
+    }
+    if (!search.isDone) {
+      const { prefix } = search
+      const path = cachePath(this.cache, `count?${new URLSearchParams(prefix === '' ? {} : { prefix })}`)
+      count = Math.max(count, (await this.#live.ask<{ count: number }>('GET', path, undefined, signal)).count)
     }
     return { search, location, count, matches }
   }
@@ -91,9 +96,10 @@ export class SelectedKeys {
     return this.#live.ask('DELETE', cachePath(this.cache, `keys?${new URLSearchParams({ prefix })}`))
   }
 
-  #describe(count: number): string {
+  #describe(count: number, isExact: boolean): string {
     const { by, text } = this.query
-    const keys = count === 0 ? 'no keys' : plural(count, 'key')
+    const keys = count === 0 ? 'no keys' : `${isExact ? '' : 'at least '}${plural(count, 'key')}`
+    if (text === '' && !isExact) return `all keys (at least ${countText(count)}) in cache “${this.cache}”`
     if (text === '') return `${count > 1 ? 'all ' : ''}${keys} in cache “${this.cache}”`
     const quoted = visibleText(text.slice(0, quotedChars)) + (text.length > quotedChars ? '…' : '')
     return `${keys} ${by === 'prefix' ? 'starting with' : 'matching'} “${quoted}” in cache “${this.cache}”`
