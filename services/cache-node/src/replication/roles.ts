@@ -71,7 +71,8 @@ export class Roles {
     // A higher incarnation means that peers may have declared this node dead and taken over its tokens. If it has
     // claimed them since without asking those peers, because it had declared them dead too, it does so again as they return.
     const mayBeTakenOver = isRefuted || wasMutual
-    if (wasMutual) claims.announceUntilClaimed(this.#holding())
+    if (isRefuted) claims.awaitPeers()
+    if (mayBeTakenOver) claims.announceUntilClaimed(this.#holding())
     if (mayBeTakenOver) this.#releaseAll()
     if (hasRingChanged) this.#releaseProvisional(before)
     if (hasRingChanged || mayBeTakenOver) claims.restart()

@@ -105,7 +105,9 @@ test('a node that has declared its peers dead claims its ring tokens again when 
   net.run(1_000)
   a.incarnation++
   net.setView({ a: 'alive', b: 'dead', c: 'dead' }, ['a'])
-  net.run(100)
+  t.equal(a.get(key).answer, undefined, 'it has learned of its own death, and waits for those peers')
+  net.run(3_100)
+  t.equal(textOf(a.get(key).answer), 'old', 'it serves alone again')
   net.fate = () => 1
   net.setView(net.all)
   const read = a.get(key)

@@ -61,6 +61,8 @@ const otherRingBackoffMsMax = 80
 const claimTimeoutFactor = 5
 /** If taking ownership of ring tokens takes longer than this, the node logs which peers have not replied. */
 const slowClaimMs = 500
+/** How long a node without live peers waits for the peer that has reported its death, before it serves alone again. */
+const awaitPeersMs = 3_000
 /** Each claim for a waiting command is this much larger than the one before. */
 const demandGrowth = 1.3
 
@@ -134,6 +136,8 @@ export class Claims {
   /** Whether the warning that taking ownership of ring tokens is slow has been logged. */
   #isSlowLogged = false
   #failbackAt = 0
+  /** Until this time, a claim does not complete without a live peer. */
+  #aloneAt = 0
   /** The ring tokens that this node has served and given up, and whose coordinators have yet to fetch its writes. */
   #unclaimed = new TokenSet()
 
@@ -214,6 +218,14 @@ export class Claims {
     this.#unclaimed.addAll(tokens)
   }
 
+  /**
+   * Keeps this node from claiming ring tokens all by itself for a while. The peer that has reported its death is running,
+   * and can send clients here before it has returned in this node's view.
+   */
+  awaitPeers(): void {
+    if (this.#peers.live.length === 0) this.#aloneAt = this.#context.now + awaitPeersMs
+  }
+
   /** Stops trying to acquire the given ring tokens, because another node has claimed ownership of them. */
   #abort(tokens: TokenSet): void {
     if (this.#ownership.count('claiming') === 0) return
@@ -231,6 +243,7 @@ export class Claims {
       for (const [name, { hasReplied, retryAt }] of claim.progressByPeer) {
         if (!hasReplied && retryAt <= now) this.#send(claim, name)
       }
+      if (claim.progressByPeer.size === 0) this.#completeIfReplied(claim)
       isSlow ||= now - claim.startedAt > slowClaimMs
     }
     if (isSlow && !this.#isSlowLogged) this.#logSlowClaim()
@@ -265,10 +278,7 @@ export class Claims {
     this.#failbackAt = now + settings.failbackIntervalMs
     const { holding, coordinated } = this.#ownership
     const borrowed = holding.without(coordinated)
-    if (this.#unclaimed.size > 0) {
-      this.#unclaimed = this.#unclaimed.without(coordinated)
-      borrowed.addAll(this.#unclaimed)
-    }
+    if (this.#unclaimed.size > 0) borrowed.addAll(this.#unclaimed.without(coordinated))
     if (borrowed.size === 0) return
     this.#context.tickBy(this.#failbackAt)
     for (const { name } of ring.members) this.#announceTo(name, borrowed.within(tokensOf(ring, name).coordinated))
@@ -476,7 +486,7 @@ export class Claims {
 
   #completeIfReplied(claim: Claim): void {
     if (claim.tokens.size === 0) this.#close(claim)
-    if (!this.#open.has(claim)) return
+    if (!this.#open.has(claim) || (claim.progressByPeer.size === 0 && this.#context.now < this.#aloneAt)) return
     const pendingPeers = new Set<string>()
     for (const [name, { hasReplied }] of claim.progressByPeer) if (!hasReplied) pendingPeers.add(name)
     if (pendingPeers.size > 0 && claim.requiredReplies === 'all-peers') return
@@ -492,6 +502,7 @@ export class Claims {
   #acquire(claim: Claim, tokens: TokenSet, holder?: string): void {
     for (const token of tokens) {
       claim.tokens.delete(token)
+      this.#unclaimed.delete(token)
       this.#ownership.set(token, 'held')
       this.#options.coverage.acquired(token, claim.missingMembers)
     }
