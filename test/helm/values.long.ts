@@ -160,7 +160,9 @@ test('every variable of the node is set by the chart or allowed in `env`, within
   const set = pod.spec.containers[0].env.map(({ name }: Yaml) => name)
   const unsuitable = /^RINGHOLD_(NAME|(PEER_)?(PORT|URL)|SECRET|INSECURE|WEIGHT)$/
   for (const [name, { minimum, maximum }] of Object.entries<Yaml>(variables.properties)) {
-    if (name in allowed) t.strictSame([allowed[name].minimum, allowed[name].maximum], [minimum, maximum], name)
+    // Only a node without seeds may have a shorter join timeout, and the chart always sets seeds.
+    const lowest = name === 'RINGHOLD_JOIN_TIMEOUT_MS' ? 100 : minimum
+    if (name in allowed) t.strictSame([allowed[name].minimum, allowed[name].maximum], [lowest, maximum], name)
     else t.ok(set.includes(name) || unsuitable.test(name), name)
   }
 })
