@@ -37,8 +37,7 @@ test('a scenario fails if it cannot create its virtual network', async (t) => {
   t.match(JSON.parse(stdout), { seed: 7, checks: [{ isKept: false, seen: /requires root, ip and iptables/ }] })
 })
 
-test('a scenario that has moved, or a bad seed, gets an explanation', async (t) => {
-  t.match(chaos({}, '--only=cost'), { status: 2, stderr: /has moved\. Use `npm run bench -- replication/ })
+test('a bad seed gets an explanation', async (t) => {
   t.match(chaos({}, '--seed=x'), { status: 2, stderr: /seed must be an integer.*"x"/ })
 })
 

@@ -27,10 +27,6 @@ test('an unknown name fails, and lists the benchmarks', async (t) => {
   t.match(bench('memroy'), { status: 2, stderr: /no benchmark named "memroy".*\n {2}memory /s })
 })
 
-test('a removed benchmark fails, and names the command to use', async (t) => {
-  t.match(bench('access'), { status: 2, stderr: /"access" was removed.*Use `npm run bench -- --parts security`/ })
-})
-
 test('a benchmark gets the options after its name, and decides the exit code', async (t) => {
   t.match(bench('pubsub', '--unknown'), { status: 2, stderr: /npm run bench -- pubsub/ })
 })

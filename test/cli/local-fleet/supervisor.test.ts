@@ -82,7 +82,7 @@ test('a node with an invalid configuration fails immediately, and the event incl
 test("a node receives its own configuration and none of the CLI's variables", async (t) => {
   const { logOf } = superviseIdleNodes(t, { nodes: 1, env: { RINGHOLD_LOG_LEVEL: 'debug', RINGHOLD_NODES: 'x' } })
   await until(() => logOf('node-1').includes('\n'), 'the log')
-  const names = ['FLEET', 'HOST', 'LOG_LEVEL', 'MACHINE', 'NAME', 'PEER_PORT', 'PORT', 'SEEDS'].map(
+  const names = ['FLEET', 'HOST', 'JOIN_TIMEOUT_MS', 'LOG_LEVEL', 'MACHINE', 'NAME', 'PEER_PORT', 'PORT', 'SEEDS'].map(
     (name) => `RINGHOLD_${name}`,
   )
   t.equal(logOf('node-1').trim(), `node-1 runs with ${names.join()}`)

@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers'
 import { channelProtocol, headerNames, readTopology, upgradeProtocol } from '@ringhold/sdk/internal/protocol'
 import { lineOf } from '#node/auth/token-list.js'
 import type { CacheNode } from '#node/node.js'
+import { release } from '#node/release.js'
 import { newNode } from '#node/start-node.js'
 import { until } from '#support/until.js'
 import { test } from '#tap'
@@ -96,7 +97,7 @@ test('the topology shows IDs that arrive without a change of the members', async
   const before = (await fleetIdsOf(node)) ?? []
   const { fleet, copies } = node.config
   const from = node.self as NonNullable<CacheNode['self']>
-  const empty = { heartbeat: 1, digest: 0, rumours: [], heartbeats: [] }
+  const empty = { version: release, heartbeat: 1, digest: 0, rumours: [], heartbeats: [] }
   node.gossiper?.receive(0, { type: 'gossip', fleet, copies, fleetIds: ['zz'], from, ...empty })
   t.strictSame(await fleetIdsOf(node), [...before, 'zz'])
   t.equal((await ask(node, ['GET', '/readyz'], 'zz')).outcome, '200')
