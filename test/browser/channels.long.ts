@@ -71,7 +71,8 @@ test('a page subscribes through a proxy of its origin, and the console shows it'
         use: async (page) => {
           await page.goto(consoleOf(fleet))
           const row = page.locator('.part', { hasText: 'Publish and subscribe' }).locator('tbody tr', { hasText: node })
-          await row.waitFor()
+          // The first snapshot can precede the subscription, because the console polls rarely while no page is open.
+          await row.filter({ has: page.locator('td:first-of-type', { hasText: '1' }) }).waitFor()
           t.strictSame((await row.locator('td').allTextContents()).slice(0, 3), ['1', '0', '1'])
           await checkView(t, page, 'overview')
         },

@@ -88,32 +88,6 @@ export const knownLimits: Readonly<Record<string, KnownLimit>> = {
         ],
       },
     },
-  'a write runs on one side of a partition, and its retry reaches the coordinator of the other as the partition heals':
-    {
-      breach: /and again by the same command/,
-      plan: {
-        seed: 3,
-        nodes: 4,
-        seedsKnown: 4,
-        copies: 2,
-        keys: 20,
-        clients: 1,
-        gapMs: 4,
-        latencyMs: [0.2, 1],
-        ordered: true,
-        duplicates: 0,
-        expiring: 0,
-        tombstoneGraceMs: 180000,
-        hasPlainCaller: true,
-        chaosMs: 11500,
-        faults: [
-          { type: 'split', at: 0, side: [2, 4], ways: 'both', ms: 11500 },
-          // The new process has no death to refute, so it keeps its ring tokens when the partition heals.
-          { type: 'crash', at: 6500, node: 2, ms: 100 },
-          { type: 'lose', at: 10500, ms: 1000, share: 0.2 },
-        ],
-      },
-    },
   'a replica drops all its entries without a restart, and counts as a copy until the next comparison': {
     breach: /counts as settled, but/,
     generatedSeeds: [318],
