@@ -165,7 +165,7 @@ test('nodes that may together use more memory than their machine has are a notic
 })
 
 test('a silent node counts for the machine whose address it shares with other nodes', async (t) => {
-  const { survey, stats } = fleetOf(on('aaa', { url: 'http://a' }))
+  const { survey, stats } = fleetOf(on('aaa', { url: 'http://10.0.0.5' }))
   const responding = new Map([...stats].filter(([name]) => name !== 'n1'))
   t.match(survivalSentences(survivalOf(survey, responding)).join(), 'Losing the only machine would cost all entries')
 })
