@@ -176,7 +176,7 @@ export const loadDefaultNames: readonly string[] = Object.keys(builtInLoadDefaul
 const cacheNames = new Set(['timeoutMs', 'failOpen', 'ttlMs', 'nearCache', 'codec', 'schema', ...loadDefaultNames])
 const callNames = new Set([...sharedNames, ...countNames, ...loadDefaultNames, 'waitMs'])
 
-/** Returns whether an option of any call is undefined. It then counts as not given, unlike a misspelled option. */
+/** Returns whether an option of a write, counter, load or lock is undefined, so that it counts as not given. */
 export function isUnset(options: object, name: string): boolean {
   return callNames.has(name) && (options as Record<string, unknown>)[name] === undefined
 }
