@@ -97,7 +97,7 @@ export function experimentView(live: Live, experiment: Experiment): ViewPart {
   }
 }
 
-/** Returns every node of the supervisor, also if the members have never heard of it, and then any other members. */
+/** Returns every node of the supervisor, even one that no member lists, and then any other members. */
 function rowsOf({ nodes }: FleetSnapshot, processes: readonly LocalNode[]): Row[] {
   const own = processes.map(({ name, phase }): Row => {
     const member = nodes.find((node) => node.name === name)
