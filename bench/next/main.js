@@ -86,7 +86,7 @@ async function build() {
 function start(cache) {
   const server = spawn(process.execPath, [next, 'start', '--hostname', host, '--port', '0'], {
     cwd: cache === 'ringhold' ? folder : join(folder, 'own'),
-    env: { ...env, CACHE: cache, RINGHOLD_NODES: fleet.urls[0] },
+    env: { ...env, CACHE: cache, RINGHOLD_NODES: fleet.urls[0], RINGHOLD_NEXT_NAME: 'bench' },
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   return new Promise((resolve, reject) => {

@@ -4,6 +4,7 @@
 import { spawn } from 'node:child_process'
 
 process.env.RINGHOLD_NODES ||= 'http://127.0.0.1:7001'
+process.env.RINGHOLD_NEXT_NAME ||= 'example'
 
 /** Starts a Next.js server and resolves with its process and URL once it is listening. */
 function start() {

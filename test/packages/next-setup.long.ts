@@ -30,6 +30,7 @@ test('standalone servers share pages, data and invalidations only under the same
   const [first, second] = shop.servers
   const staging = await shop.start('the same image as staging', { RINGHOLD_NEXT_NAME: 'staging' })
   const alone = await shop.start('the same image without a fleet', { RINGHOLD_NODES: '' })
+  const unnamed = await shop.start('the same image without a name', { RINGHOLD_NEXT_NAME: '' })
   const blog = await Shop.create(t, { ...setup, name: 'blog' })
   await blog.deploy()
   const others = [staging, ...blog.servers.slice(0, 1)]
@@ -39,7 +40,7 @@ test('standalone servers share pages, data and invalidations only under the same
 
   for (const path in paths) await own.becomes(path, expected(path, 'a'))
   shop.text = blog.text = 'b'
-  for (const path in paths) await checksOf(t, () => [...others, alone]).shows(path, expected(path, 'b'))
+  for (const path in paths) await checksOf(t, () => [...others, alone, unnamed]).shows(path, expected(path, 'b'))
   for (const path in paths) await own.shows(path, expected(path, 'a'))
 
   shop.text = blog.text = 'c'
@@ -49,11 +50,12 @@ test('standalone servers share pages, data and invalidations only under the same
     await own.becomes(path, expected(path, 'c'))
     await checksOf(t, () => others).shows(path, expected(path, 'b'))
   }
-  await checksOf(t, () => [...others, alone]).shows('/', 'public a')
+  await checksOf(t, () => [...others, alone, unnamed]).shows('/', 'public a')
 
   await alone.request('/invalidate?tag=headline')
   await checksOf(t, () => [alone]).becomes('/', 'public c')
   t.match(alone.log().match(/^.*ringhold.*$/gim), { length: 1, 0: /RINGHOLD_NODES is not set/ })
+  t.match(unnamed.log().match(/^.*ringhold.*$/gim), { length: 1, 0: /RINGHOLD_NEXT_NAME is not set/ })
 })
 
 test('on Next.js 15.5, two servers share pages, data and invalidations', { timeout }, async (t) => {
@@ -65,7 +67,8 @@ test('on Next.js 15.5, two servers share pages, data and invalidations', { timeo
   const build = spawnNext(t, { name: 'the build', cwd, args: [nextIn(cwd), 'build'], env: { SOURCE } })
   t.equal((await build.closed)[0], 0)
   const args = [nextIn(cwd), 'start', '--hostname', '127.0.0.1', '--port', '0']
-  const start = (name: string) => startServer(t, { name, cwd, args, env: { SOURCE, RINGHOLD_NODES: node } })
+  const env = { SOURCE, RINGHOLD_NODES: node, RINGHOLD_NEXT_NAME: 'shop' }
+  const start = (name: string) => startServer(t, { name, cwd, args, env })
   const [first, second] = await Promise.all([start('process 1'), start('process 2')])
   const { shows, becomes } = checksOf(t, () => [first, second])
   await writeFile(SOURCE, 'b')
@@ -76,9 +79,13 @@ test('on Next.js 15.5, two servers share pages, data and invalidations', { timeo
   await until(async () => (await first.request('/page/later')).cache === 'HIT', 'the page is stored', polling)
   const { shown, cache } = await second.request('/page/later')
   t.strictSame([shown, cache === 'MISS'], ['b', false])
+
+  await Promise.all([first.stop(), second.stop()])
+  const development = await startServer(t, { name: 'next dev', cwd, args: args.with(1, 'dev'), env })
+  t.equal((await development.request('/page/later')).shown, 'c', '`next dev` does not get the data of production')
 })
 
-test('a site stays current if builds are copied over each other, and `next dev` keeps its name', {
+test('a site stays current if builds are copied over each other, and `next dev` has its own caches', {
   timeout,
 }, async (t) => {
   const { path: project } = await FreshFolder.with(t, 'next-site')
@@ -122,7 +129,7 @@ test('a site stays current if builds are copied over each other, and `next dev` 
     })
   }
 
-  await t.test('`next dev` and its workers keep their name when .env is reloaded', { timeout }, async (t) => {
+  await t.test('`next dev` and its workers keep their own caches when .env is reloaded', { timeout }, async (t) => {
     await client.cache('production-pages').clear()
     await rm(join(folder, '.next/standalone'), { recursive: true })
     await writeFile(join(folder, '.env.local'), 'SAVED=0')
@@ -136,9 +143,9 @@ test('a site stays current if builds are copied over each other, and `next dev` 
     await until(isReloaded, '.env.local is reloaded', { everyMs: 1_000, withinMs: 120_000 })
     content.text = 'dev'
     t.equal((await server.request('/dish/dev')).shown, 'dev')
-    await until(async () => (await client.cache('dev-pages').count()) > 0, 'the data is stored', polling)
+    await until(async () => (await client.cache('production-pages-dev').count()) > 0, 'the data is stored', polling)
     t.equal(await client.cache('production-pages').count(), 0)
-    t.notMatch(server.log(), /Ringhold/, 'no worker lacks the options')
+    t.notMatch(server.log(), /Ringhold/)
   })
 })
 

@@ -18,7 +18,7 @@ export interface ShopSetup {
   readonly project: string
   /** The cache of Next.js, or Ringhold through `withRinghold` or through the shop's own handler files. */
   readonly cache: 'own' | 'withRinghold' | 'files'
-  /** The option `name` of `withRinghold`. */
+  /** The servers' RINGHOLD_NEXT_NAME. Default: 'shop'. */
   readonly name?: string
   readonly nodes: readonly string[]
   /** Whether the shop uses Cache Components, which rule out an edge route. */
@@ -92,11 +92,12 @@ export class Shop {
 
   /** Starts a server of the current release. */
   async start(name: string, variables: Record<string, string>): Promise<NextServer> {
-    const { mode, project, nodes, cache } = this.setup
+    const { mode, project, nodes, cache, name: site = 'shop' } = this.setup
     const args = this.isStandalone ? ['server.js'] : [nextIn(project), mode, '-H', 'localhost']
     const env = {
       ...this.#env,
       [cache === 'files' ? 'NODES' : 'RINGHOLD_NODES']: nodes.join(),
+      RINGHOLD_NEXT_NAME: site,
       PORT: `${(await freePorts(1))[0]}`,
       HOSTNAME: 'localhost',
       ...variables,
@@ -141,13 +142,12 @@ export class Shop {
   }
 
   get #env(): Record<string, string> {
-    const { cache, model, name = '' } = this.setup
+    const { cache, model } = this.setup
     return {
       NODE_OPTIONS: `--require ${JSON.stringify(join(this.#folder, 'offline.cjs'))}`,
       CONTENT: `http://127.0.0.1:${(this.#content.address() as AddressInfo).port}`,
       CACHE: cache,
       MODEL: model,
-      SITE: name,
       STANDALONE: this.isStandalone ? '1' : '',
     }
   }

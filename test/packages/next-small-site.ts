@@ -39,6 +39,7 @@ export async function smallSite(t: Test, project: string, name: 'copied' | 'loca
     NODE_OPTIONS: `--require ${JSON.stringify(join(folder, 'offline.cjs'))}`,
     CONTENT: `http://127.0.0.1:${(contentServer.address() as AddressInfo).port}`,
     RINGHOLD_NODES: fleet.urls.join(),
+    RINGHOLD_NEXT_NAME: 'production',
   }
 
   async function build(): Promise<void> {

@@ -21,7 +21,7 @@ function start(t: Test, name: string, folder: FreshFolder, cwd: string): Promise
     name,
     cwd,
     args,
-    env: { RINGHOLD_NODES: folder.node, SOURCE: join(folder.path, 'source.txt') },
+    env: { RINGHOLD_NODES: folder.node, RINGHOLD_NEXT_NAME: 'example', SOURCE: join(folder.path, 'source.txt') },
   })
 }
 
@@ -73,7 +73,7 @@ test("a Next.js application responds alike with the fleet and with Next.js's own
   await cp(resolve(import.meta.dirname, '../../../examples/next'), folder.path, { recursive: true, filter })
   const client = await Ringhold.connect({ nodes: folder.node })
   t.teardown(() => client.close())
-  const [pages, components] = [client.cache('pages'), client.cache('components')]
+  const [pages, components] = [client.cache('example-pages'), client.cache('example-components')]
   await build(t, folder, 'one')
 
   await t.test('the example prints the output that its comments show', async (t) => {

@@ -1,17 +1,13 @@
 /** `withRinghold`, which names the SDK's own handler files in a Next.js configuration, and passes its options to them. */
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { checkNames } from '../call-options.ts'
+import { unquoted } from '../protocol/addresses.ts'
 import { badOption } from '../protocol/bad-option.ts'
-import { optionsVariable } from './next-build.ts'
-import { LocalCopies } from './next-copies.ts'
+import { isDeveloping, optionsVariable } from './next-build.ts'
+import { localBytesRule } from './next-copies.ts'
+import { checkedOptions, type OptionTable } from './option-checks.ts'
 
 export interface WithRingholdOptions {
-  /**
-   * Names the caches `NAME-pages` and `NAME-components` instead of `pages` and `components`. Each site and environment
-   * on one fleet needs its own name. A server's variable RINGHOLD_NEXT_NAME overrides it.
-   */
-  readonly name?: string | undefined
   /**
    * Whether the servers share the results of 'use cache'. Default: whether the configuration enables `cacheComponents`
    * or `experimental.useCache`.
@@ -19,6 +15,20 @@ export interface WithRingholdOptions {
   readonly useCache?: boolean | undefined
   /** The most bytes of decoded entries that each handler keeps in its process, as in `CacheHandlerOptions`. */
   readonly localBytesMax?: number | undefined
+}
+
+const optionTable: OptionTable = {
+  subject: 'withRinghold',
+  rules: {
+    useCache: { expected: 'true or false', accepts: (value) => typeof value === 'boolean' },
+    localBytesMax: localBytesRule,
+  },
+  advice: {
+    name: 'remove it, and start each server with the variable RINGHOLD_NEXT_NAME, which names its site and environment',
+    nodes: 'start each server with the variable RINGHOLD_NODES',
+    token: 'start each server with the variable RINGHOLD_TOKEN',
+    keyPrefix: 'start each server with the variable RINGHOLD_NEXT_NAME',
+  },
 }
 
 /** The fields of a Next.js configuration that concern its caches. */
@@ -37,21 +47,17 @@ const hasWarned = Symbol.for('ringhold.next.hasWarnedOfVersion')
  * Returns a Next.js configuration with which all servers share their cache. It takes an object, a function or a promise,
  * and returns the same kind. Apply it outermost, so that it sees the settings of other wrappers.
  *
- * The servers connect as `Ringhold.fromEnv()` does, and a build needs no fleet. Without RINGHOLD_NODES, `next dev` keeps
- * the cache of Next.js. Throws RINGHOLD_BAD_OPTION for an invalid option, or if it would replace a cache handler.
+ * The servers connect as `Ringhold.fromEnv()` does, and RINGHOLD_NEXT_NAME names their caches. A build needs no fleet.
+ * Without that variable or RINGHOLD_NODES, `next dev` keeps the cache of Next.js. Throws RINGHOLD_BAD_OPTION for an
+ * invalid option, or if it would replace a cache handler.
  */
 export function withRinghold<Config extends object>(config: Config, options: WithRingholdOptions = {}): Config {
-  checkNames(options, new Set(['name', 'useCache', 'localBytesMax']), '`withRinghold`')
-  const { name, useCache, localBytesMax } = options
-  cacheNamesOf(name, '`name`')
-  new LocalCopies(localBytesMax)
-  if (useCache !== undefined && typeof useCache !== 'boolean')
-    throw badOption(`\`useCache\` must be true or false, not ${String(useCache)}`)
+  const { useCache, localBytesMax } = checkedOptions(options, optionTable)
   // A route that imports next.config gets a bundled copy of this file, which has no folder and configures nothing.
   if (import.meta.dirname === undefined) return config
   warnOfOldVersion()
   // The handlers load in this process, or in a build's workers, which inherit its variables.
-  process.env[optionsVariable] = JSON.stringify({ name, localBytesMax })
+  process.env[optionsVariable] = JSON.stringify({ localBytesMax })
 
   function wrap(inner: unknown): unknown {
     if (typeof inner === 'function') return (...args: unknown[]) => wrap(inner(...args))
@@ -60,24 +66,16 @@ export function withRinghold<Config extends object>(config: Config, options: Wit
     if ('then' in inner && typeof inner.then === 'function') return inner.then(wrap)
     // A shared configuration may be wrapped already. Its options stay, unless this call has others.
     const earlier = JSON.parse((inner as CacheConfig).env?.[optionsVariable] ?? '{}')
-    const passed = JSON.stringify({ name: name ?? earlier.name, localBytesMax: localBytesMax ?? earlier.localBytesMax })
+    const passed = JSON.stringify({ localBytesMax: localBytesMax ?? earlier.localBytesMax })
     setLasting(optionsVariable, passed)
     const configured = withHandlers(inner, useCache, passed)
-    return process.env.__NEXT_DEV_SERVER && !process.env.RINGHOLD_NODES ? inner : configured
+    return isDeveloping() && !(process.env.RINGHOLD_NODES && siteName()) ? inner : configured
   }
   return wrap(config) as Config
 }
 
-/** Returns the names of a site's caches. Throws RINGHOLD_BAD_OPTION, naming the `source`, if the name is invalid. */
-export function cacheNamesOf(name: unknown, source: string): { pages: string; components: string } {
-  if (name === undefined) return { pages: 'pages', components: 'components' }
-  // With the longer suffix, a name of 53 characters reaches the 64 that a cache's name may have.
-  if (typeof name !== 'string' || !/^[a-z0-9][a-z0-9_-]{0,52}$/.test(name)) {
-    const rule = 'must be 1 to 53 lowercase letters, digits, "-" or "_", and start with a letter or digit'
-    throw badOption(`${source} ${rule}, not ${JSON.stringify(name)}`)
-  }
-  return { pages: `${name}-pages`, components: `${name}-components` }
-}
+/** Returns the value of RINGHOLD_NEXT_NAME, or an empty string if it is not set. */
+export const siteName = (): string => unquoted(process.env.RINGHOLD_NEXT_NAME ?? '')
 
 /** Warns once of Next.js 16.0 to 16.3, which ignore the short lifetime with which the handlers mark a page as stale. */
 function warnOfOldVersion(): void {

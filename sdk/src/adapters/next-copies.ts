@@ -2,15 +2,18 @@
 import { totalmem } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
 import { LRUCache } from 'lru-cache'
-import { badOption } from '../protocol/bad-option.ts'
+import type { OptionRule } from './option-checks.ts'
+
+export const localBytesRule: OptionRule = {
+  expected: 'an integer of at least 0',
+  accepts: (value) => Number.isSafeInteger(value) && (value as number) >= 0,
+}
 
 export class LocalCopies {
   readonly #copies: LRUCache<string, object>
 
-  /** Beyond `bytesMax`, the least recently used copies are dropped. Throws RINGHOLD_BAD_OPTION for a bad limit. */
+  /** Beyond `bytesMax`, the least recently used copies are dropped. */
   constructor(bytesMax = defaultBytes()) {
-    if (!Number.isSafeInteger(bytesMax) || bytesMax < 0)
-      throw badOption(`\`localBytesMax\` must be an integer of at least 0, not ${String(bytesMax)}`)
     this.#copies = new LRUCache({ maxSize: Math.max(bytesMax, 1) })
   }
 

@@ -11,11 +11,11 @@
  * If the fleet is unreachable, requests do not fail; Next.js serves the prerendered page or renders without the cache.
  */
 import type { Cache } from '../cache-type.ts'
-import { checkNames } from '../call-options.ts'
 import { isBuilding } from './next-build.ts'
 import { buildingComponents, type ComponentsHandler, servingComponents } from './next-components.ts'
-import { LocalCopies } from './next-copies.ts'
+import { LocalCopies, localBytesRule } from './next-copies.ts'
 import { BuildingPages, type PageHandlerClass, servingPages } from './next-pages.ts'
+import { checkedOptions } from './option-checks.ts'
 
 export type { ComponentEntry, ComponentsHandler } from './next-components.ts'
 export { type WithRingholdOptions, withRinghold } from './next-config.ts'
@@ -34,7 +34,7 @@ export function cacheHandler(cache: Cache, options?: CacheHandlerOptions): PageH
 /** This signature lets `caches.map(cacheHandler)` compile. */
 export function cacheHandler(cache: Cache): PageHandlerClass
 export function cacheHandler(cache: Cache, options: CacheHandlerOptions = {}): PageHandlerClass {
-  const copies = copiesOf(options)
+  const copies = copiesOf(options, 'cacheHandler')
   return isBuilding() ? BuildingPages : servingPages(cache, copies)
 }
 
@@ -43,12 +43,12 @@ export function cacheComponentsHandler(cache: Cache, options?: CacheHandlerOptio
 /** This signature lets `caches.map(cacheComponentsHandler)` compile. */
 export function cacheComponentsHandler(cache: Cache): ComponentsHandler
 export function cacheComponentsHandler(cache: Cache, options: CacheHandlerOptions = {}): ComponentsHandler {
-  const copies = copiesOf(options)
+  const copies = copiesOf(options, 'cacheComponentsHandler')
   return isBuilding() ? buildingComponents(copies) : servingComponents(cache, copies)
 }
 
-function copiesOf(options: CacheHandlerOptions): LocalCopies {
+function copiesOf(options: CacheHandlerOptions, subject: string): LocalCopies {
   // A call such as `caches.map(cacheHandler)` passes an index.
-  if (typeof options === 'object') checkNames(options, new Set(['localBytesMax']), 'a Next.js handler')
-  return new LocalCopies(options.localBytesMax)
+  if (typeof options === 'number') return new LocalCopies()
+  return new LocalCopies(checkedOptions(options, { subject, rules: { localBytesMax: localBytesRule } }).localBytesMax)
 }

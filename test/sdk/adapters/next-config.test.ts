@@ -49,8 +49,12 @@ test('a configuration may be a function, a promise or CommonJS, and keeps its ot
   t.strictSame(withRinghold((phase: string) => ({ ...config, phase }))('build'), { ...expected, phase: 'build' })
   t.strictSame(await withRinghold(async () => config)(), expected)
   t.strictSame(await withRinghold(Promise.resolve(config)), expected)
-  const named = withRinghold(config, { name: 'shop' })
-  t.strictSame([withRinghold(named), process.env.NEXT_RINGHOLD_OPTIONS], [named, '{"name":"shop"}'], 'wrapped twice')
+  const small = withRinghold(config, { localBytesMax: 5 })
+  t.strictSame(
+    [withRinghold(small), process.env.NEXT_RINGHOLD_OPTIONS],
+    [small, '{"localBytesMax":5}'],
+    'wrapped twice',
+  )
   const former = { experimental: { useCache: true, cacheHandlers: config.cacheHandlers } }
   t.strictSame(withRinghold(former).experimental.cacheHandlers, expected.cacheHandlers)
   t.strictSame(createRequire(import.meta.url)('@ringhold/sdk/next').withRinghold(config), expected)
@@ -75,9 +79,8 @@ test("a handler of one's own is never replaced, and invalid options are refused"
       '`cacheHandlers.default` (own.js)',
     ],
     [undefined, {}, 'not undefined'],
-    [{}, { name: 'My Shop' }, 'not "My Shop"'],
-    [{}, { name: 'n'.repeat(54) }, '1 to 53'],
-    [{}, { useCache: 'yes' }, 'not yes'],
+    [{}, { name: 'shop' }, 'RINGHOLD_NEXT_NAME'],
+    [{}, { useCache: 'yes' }, 'not "yes"'],
     [{}, { localBytesMax: -1 }, 'not -1'],
     [{}, { nodes: 'cache:7001' }, 'unknown option `nodes`'],
   ]
@@ -118,10 +121,14 @@ test('Next.js 16.0 to 16.3 gets one warning in a process, and any other or unrea
   }
 })
 
-test('`next dev` keeps the cache of Next.js unless RINGHOLD_NODES is set', async (t) => {
+test('`next dev` keeps the cache of Next.js unless RINGHOLD_NODES and RINGHOLD_NEXT_NAME are set', async (t) => {
+  const both = { RINGHOLD_NODES: 'http://127.0.0.1:7001', RINGHOLD_NEXT_NAME: 'shop' }
   t.intercept(process, 'env', { value: { __NEXT_DEV_SERVER: '1' } })
-  t.strictSame(withRinghold({ basePath: '/shop' }), { basePath: '/shop' })
-  process.env.RINGHOLD_NODES = 'http://127.0.0.1:7001'
+  for (const missing in both) {
+    Object.assign(process.env, both, { [missing]: '' })
+    t.strictSame(withRinghold({ basePath: '/shop' }), { basePath: '/shop' }, missing)
+  }
+  Object.assign(process.env, both)
   t.equal(withRinghold<Config>({}).cacheHandler, cacheHandler)
 })
 
@@ -133,12 +140,12 @@ test('the options that a configuration function passes enter the snapshot to whi
   mkdirSync(dirname(file), { recursive: true })
   writeFileSync(file, 'exports.updateInitialEnv = (more) => Object.assign(exports, more)')
   const snapshot = createRequire(import.meta.url)(file)
-  const shared = withRinghold({}, { name: 'shop', localBytesMax: 5 })
-  withRinghold((name: string) => withRinghold(shared, { name }))('dev')
-  t.equal(snapshot.NEXT_RINGHOLD_OPTIONS, '{"name":"dev","localBytesMax":5}')
+  const shared = withRinghold({}, { localBytesMax: 5 })
+  withRinghold((localBytesMax: number) => withRinghold(shared, { localBytesMax }))(6)
+  t.equal(snapshot.NEXT_RINGHOLD_OPTIONS, '{"localBytesMax":6}')
 })
 
-test("a standalone server takes its build's name, unless its variable overrides that or it cannot connect", async (t) => {
+test("RINGHOLD_NEXT_NAME names a server's caches, and without a name or a fleet it caches nothing", async (t) => {
   const fleet = await createTestFleet({ nodes: 1 })
   t.teardown(() => fleet.close())
   await using client = await Ringhold.connect({ nodes: fleet.urls })
@@ -152,28 +159,30 @@ test("a standalone server takes its build's name, unless its variable overrides 
     const args = ['-e', `(async () => { ${code} })()`, cacheHandler]
     return (await promisify(execFile)(process.execPath, args, { cwd, env: { ...env } })).stderr
   }
-  const server = { RINGHOLD_NODES: fleet.urls.join(), __NEXT_PRIVATE_STANDALONE_CONFIG: '{"distDir":"./out"}' }
-  t.match(await store('unknown', server), /^Ringhold caches nothing.*lacks the options.*\n$/)
-  const { env } = withRinghold<{ env?: object }>({}, { name: 'shop' })
-  t.notMatch(await store('built', { ...env, NEXT_PHASE: 'phase-production-build' }), /RINGHOLD_NODES/)
-  const logs = await Promise.all([
-    store('built-name', server),
-    store('own-name', { ...server, RINGHOLD_NEXT_NAME: 'n'.repeat(53) }),
-    store('bad-name', { ...server, RINGHOLD_NEXT_NAME: 'Staging' }),
-    store('no-nodes', { ...server, RINGHOLD_NODES: '' }),
-    store('outage', { ...server, RINGHOLD_NODES: `http://127.0.0.1:${await freePorts(1)}` }),
-    store('development', { ...server, __NEXT_DEV_SERVER: '1' }),
-  ])
-  t.match(logs, [
-    /^$/,
-    /^$/,
-    /^Ringhold.*RINGHOLD_NEXT_NAME.*"Staging".*\n$/,
-    /^Ringhold.*RINGHOLD_NODES is not set.*\n$/,
-    /RingholdWarning: the Next.js cache failed: .*127.0.0.1/,
-    /^Ringhold caches nothing/,
-  ])
-  const stored: Record<string, string[]> = {}
-  for (const name of ['pages', 'shop-pages', `${'n'.repeat(53)}-pages`])
-    for await (const key of client.cache(name).keys()) if (key !== 'clock:') stored[key] = [name]
-  t.strictSame(stored, { 'built-name': ['shop-pages'], 'own-name': [`${'n'.repeat(53)}-pages`] })
+  const standalone = { __NEXT_PRIVATE_STANDALONE_CONFIG: '{"distDir":"./out"}' }
+  const server = { ...standalone, RINGHOLD_NODES: fleet.urls.join(), RINGHOLD_NEXT_NAME: 'shop' }
+  const { env } = withRinghold<{ env?: object }>({})
+  t.notMatch(await store('built', { ...env, NEXT_PHASE: 'phase-production-build' }), /RINGHOLD_N/)
+  const longest = 'n'.repeat(53)
+  const rows: [key: string, variables: object, log: RegExp][] = [
+    ['named', {}, /^$/],
+    ['longest', { RINGHOLD_NEXT_NAME: longest }, /^$/],
+    ['development', { __NEXT_DEV_SERVER: '1' }, /^$/],
+    ['like-development', { RINGHOLD_NEXT_NAME: 'shop-dev' }, /^$/],
+    ['unnamed', { RINGHOLD_NEXT_NAME: '' }, /^Ringhold caches nothing.*RINGHOLD_NEXT_NAME is not set.*\n$/],
+    ['bad-name', { RINGHOLD_NEXT_NAME: 'Staging' }, /^Ringhold.*RINGHOLD_NEXT_NAME.*"Staging".*\n$/],
+    ['too-long', { RINGHOLD_NEXT_NAME: `${longest}n` }, /^Ringhold.*RINGHOLD_NEXT_NAME must be 1 to 53 /],
+    ['no-nodes', { RINGHOLD_NODES: '' }, /^Ringhold.*RINGHOLD_NODES is not set.*\n$/],
+    ['outage', { RINGHOLD_NODES: `http://127.0.0.1:${await freePorts(1)}` }, /Next.js cache failed: .*127.0.0.1/],
+  ]
+  await Promise.all(rows.map(async ([key, own, log]) => t.match(await store(key, { ...server, ...own }), log, key)))
+  const stored: Record<string, string> = {}
+  for (const name of ['pages', 'shop-pages', 'shop-pages-dev', 'shop-dev-pages', `${longest}-pages`])
+    for await (const key of client.cache(name).keys()) if (key !== 'clock:') stored[key] = name
+  t.strictSame(stored, {
+    named: 'shop-pages',
+    longest: `${longest}-pages`,
+    development: 'shop-pages-dev',
+    'like-development': 'shop-dev-pages',
+  })
 })

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { withRinghold } from '@ringhold/sdk/next'
 
-const { CACHE, MODEL, STANDALONE, SITE } = process.env
+const { CACHE, MODEL, STANDALONE } = process.env
 const components = join(import.meta.dirname, 'cache/components.js')
 
 const config = {
@@ -17,4 +17,4 @@ const config = {
   experimental: { cpus: 2, turbopackMinify: false, turbopackSourceMaps: false, serverMinification: false },
 }
 
-export default CACHE === 'withRinghold' ? withRinghold(config, { name: SITE || undefined }) : config
+export default CACHE === 'withRinghold' ? withRinghold(config) : config

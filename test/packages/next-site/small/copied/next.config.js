@@ -4,4 +4,4 @@ import { base } from './base.js'
 
 const config = { ...base, output: 'standalone', outputFileTracingRoot: join(import.meta.dirname, '..') }
 
-export default (phase) => withRinghold(config, { name: phase === 'phase-development-server' ? 'dev' : 'production' })
+export default () => withRinghold(config)

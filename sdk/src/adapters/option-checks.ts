@@ -1,0 +1,60 @@
+/** Validates the arguments with which an adapter is created, so that no option is ignored silently. */
+import { badOption } from '../protocol/bad-option.ts'
+
+export interface OptionRule {
+  /** Completes the sentence "The option must be …". */
+  readonly expected: string
+  accepts(value: unknown): boolean
+}
+
+export interface OptionTable {
+  /** The function that takes the options. */
+  readonly subject: string
+  readonly rules: Readonly<Record<string, OptionRule>>
+  /** What to do instead of passing an option, such as one of the library that the adapter replaces. */
+  readonly advice?: Readonly<Record<string, string>>
+}
+
+export const aString: OptionRule = { expected: 'a string', accepts: (value) => typeof value === 'string' }
+
+/** The rule of an option that other code validates. */
+export const anyValue: OptionRule = { expected: 'any value', accepts: () => true }
+
+/**
+ * Returns a copy of the options without those that are not set, which means undefined or an empty string. Throws
+ * RINGHOLD_BAD_OPTION for an unknown option or an invalid value.
+ */
+export function checkedOptions<Options extends object>(options: Options, table: OptionTable): Options {
+  const { subject, rules, advice = {} } = table
+  if (typeof options !== 'object' || options === null || Array.isArray(options))
+    throw badOption(`the options of \`${subject}\` must be an object, not ${kindOf(options)}`)
+  const set: Partial<Options> = {}
+  for (const name in options) {
+    const value = options[name]
+    if (value === undefined || value === '') continue
+    const rule = Object.hasOwn(rules, name) ? rules[name] : undefined
+    if (rule === undefined) {
+      const names = Object.keys(rules).join(', ')
+      const valid = names === '' ? 'it takes no options' : `valid options are ${names}`
+      throw badOption(
+        `unknown option \`${name}\` for \`${subject}\`; ${Object.hasOwn(advice, name) ? advice[name] : valid}`,
+      )
+    }
+    if (!rule.accepts(value))
+      throw badOption(`\`${name}\` of \`${subject}\` must be ${rule.expected}, not ${shown(value)}`)
+    set[name] = value
+  }
+  return set as Options
+}
+
+/** Returns a value for a message. A string may be a URL with a password, so only a short word is quoted. */
+function shown(value: unknown): string {
+  if (typeof value === 'string') return /^[\w .:-]{1,64}$/.test(value) ? JSON.stringify(value) : kindOf(value)
+  return typeof value === 'number' || typeof value === 'boolean' ? String(value) : kindOf(value)
+}
+
+function kindOf(value: unknown): string {
+  if (value === undefined || value === null) return String(value)
+  if (Array.isArray(value)) return 'an array'
+  return typeof value === 'object' ? 'an object' : `a ${typeof value}`
+}
