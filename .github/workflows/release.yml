@@ -1,13 +1,10 @@
-# Runs the gate and the release steps, and publishes a version's tag if they pass. Without a tag, it also runs the weekly
-# steps. docs/internals/releasing.md lists the variables and secrets that the repository needs.
+# Runs the gate and the release steps for a version's tag, and publishes it if they pass. docs/internals/releasing.md
+# lists the variables and secrets that the repository needs.
 name: release
 
 on:
   push:
     tags: ['v[0-9]*']
-  schedule:
-    - cron: '17 2 * * 1'
-  workflow_dispatch:
 
 permissions:
   contents: read
@@ -19,38 +16,26 @@ defaults:
     shell: bash
 
 jobs:
-  plan:
+  version:
     runs-on: ubuntu-24.04
     timeout-minutes: 5
-    outputs:
-      steps: ${{ steps.list.outputs.steps }}
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - if: github.ref_type == 'tag'
-        run: npm run release:version -- --check "$GITHUB_REF_NAME"
-      - id: list
-        run: .ci/run steps "$LIST" | jq --raw-input --null-input --raw-output '"steps=\([inputs])"' >>"$GITHUB_OUTPUT"
-        env:
-          LIST: ${{ github.event_name == 'push' && 'release' || '' }}
+      - run: npm run release:version -- --check "$GITHUB_REF_NAME"
 
   gate:
-    needs: plan
+    needs: version
     uses: ./.github/workflows/gate.yml
 
   release-run:
-    needs: plan
-    strategy:
-      fail-fast: false
-      matrix:
-        step: ${{ fromJSON(needs.plan.outputs.steps) }}
-    uses: ./.github/workflows/run.yml
+    needs: version
+    uses: ./.github/workflows/steps.yml
     with:
-      step: ${{ matrix.step }}
+      list: release
 
   publish:
-    if: github.event_name == 'push' && github.ref_type == 'tag'
     needs: [gate, release-run]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
@@ -72,8 +57,8 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 24
-      - uses: docker/setup-qemu-action@v3
-      - uses: docker/setup-buildx-action@v3
+      - uses: docker/setup-qemu-action@v4
+      - uses: docker/setup-buildx-action@v4
       - run: npm ci
       - run: npm run release -- --no-image
       - run: npm run release:publish -- --dry-run

@@ -35,7 +35,7 @@ jobs:
           python-version: '3.11'
       # This keeps the builds of the released versions and their figures for the comparison, but nothing of this build.
       - if: inputs.shard != ''
-        uses: actions/cache@v4
+        uses: actions/cache@v5
         with:
           path: ${{ runner.temp }}/cache/ringhold-releases
           key: releases-${{ inputs.shard }}-${{ steps.node.outputs.node-version }}-${{ hashFiles('test/long/released-build.ts', 'test/comparison/*.ts', 'test/suite/costs.json') }}

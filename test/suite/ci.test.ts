@@ -64,11 +64,24 @@ test('the gate or a further step runs every test file, and the docs describe eac
   }
 })
 
-test('the hosted workflow runs the release steps for a tag, and all steps otherwise', async (t) => {
-  const { run, env } = parse(read('.github/workflows/release.yml')).jobs.plan.steps.at(-1)
-  t.match(run, /^\.ci\/run steps "\$LIST" \|/)
-  t.match(env.LIST, /event_name == 'push' && 'release' \|\| '' }}$/)
+test('the hosted workflows run the release steps for a tag, and all steps every week', async (t) => {
+  const jobsOf = (name: string) => parse(read(`.github/workflows/${name}.yml`)).jobs
+  const uses = './.github/workflows/steps.yml'
+  t.match(jobsOf('steps').plan.steps.at(-1), { run: /^\.ci\/run steps "\$LIST" \|/, env: { LIST: /inputs\.list/ } })
+  t.match(jobsOf('release'), { 'release-run': { uses, with: { list: 'release' } } })
+  t.strictSame(jobsOf('release').publish.needs, ['gate', 'release-run'])
+  t.strictSame(jobsOf('weekly').steps, { uses })
   t.strictSame(stepsOf(''), stepsOf())
+})
+
+test('no change or tag depends on a scheduled workflow, which GitHub disables in a quiet repository', async (t) => {
+  const triggers = readdirSync(join(root, '.github/workflows')).map((name) =>
+    Object.keys(parse(read(`.github/workflows/${name}`)).on),
+  )
+  t.strictSame(
+    triggers.filter((names) => names.includes('schedule')),
+    [['schedule', 'workflow_dispatch']],
+  )
 })
 
 test('an unknown step is refused before any step runs', async (t) => {
