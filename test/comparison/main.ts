@@ -1,4 +1,4 @@
-/** The command `npm run compare`. docs/internals/comparison.md describes the method. */
+/** The command `npm run compare`. test/comparison/README.md describes the method. */
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'

@@ -1,6 +1,6 @@
 /**
  * Installs the client generators in their locked versions. Each function of `generators` makes a client in a folder, as
- * docs/other-languages.md says, and compiles its program from clients/.
+ * README.md says, and compiles its program from clients/.
  */
 import { execFile } from 'node:child_process'
 import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'

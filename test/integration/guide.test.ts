@@ -17,9 +17,9 @@ function exampleWith(text: string): string {
 /** Runs an example on all given servers at once, and returns the values that they have printed. */
 async function run(text: string, servers: readonly Ringhold[]): Promise<unknown[]> {
   const printed: unknown[] = []
-  const example = AsyncFunction('cache', 'console', 'typedJson', 'limitHeaders', exampleWith(text))
+  const example = AsyncFunction('client', 'console', 'typedJson', 'limitHeaders', exampleWith(text))
   await Promise.all(
-    servers.map((cache) => example(cache, { log: printed.push.bind(printed) }, typedJson, limitHeaders)),
+    servers.map((client) => example(client, { log: printed.push.bind(printed) }, typedJson, limitHeaders)),
   )
   return printed
 }
@@ -71,7 +71,7 @@ test("importing the client's module creates no client, and hot reloads share one
     AsyncFunction(
       'Ringhold',
       'globalThis',
-      `${exampleWith('fromEnv')}return getCache`,
+      `${exampleWith('fromEnv')}return getClient`,
     )({ fromEnv: () => ++clients }, globals)
   const [first, reloaded] = [await load(), await load()]
   t.strictSame([clients, first(), reloaded()], [0, 1, 1])

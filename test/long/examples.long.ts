@@ -4,7 +4,7 @@
  * after a block lists output that the page does not show. In both, `…` stands for any text.
  *
  * A block under `<!-- runs as printed -->` is a complete `sh`, `js` or `python` program. A `js` block under
- * `<!-- runs with a client -->` is a fragment that gets a connected client named `cache`, with an empty cache.
+ * `<!-- runs with a client -->` is a fragment that gets a connected `client`, with an empty cache.
  * The tutorial's blocks form one project, which has its own test.
  */
 import { execFile, spawn } from 'node:child_process'
@@ -47,7 +47,8 @@ async function examplesOf(page: string): Promise<Example[]> {
 
 function connectTo(cache: string): string {
   return `import { Ringhold } from '@ringhold/sdk'
-const cache = await Ringhold.connect({ nodes: ['http://127.0.0.1:7001'], cache: '${cache}' })
+const client = await Ringhold.connect({ nodes: ['http://127.0.0.1:7001'], cache: '${cache}' })
+const cache = client
 `
 }
 

@@ -34,6 +34,7 @@ test("the adapters pass the libraries' own test suites", async (t) => {
 
 test("the manual's examples compile", async (t) => {
   const manual = readdirSync(join(root, 'docs')).filter((name) => name.endsWith('.md') && !withoutSdk.includes(name))
-  const pages = ['README.md', 'sdk/README.md', ...manual.map((name) => `docs/${name}`)]
+  const recipes = readdirSync(join(root, 'examples/recipes')).map((name) => `examples/recipes/${name}`)
+  const pages = ['README.md', 'sdk/README.md', ...recipes, ...manual.map((name) => `docs/${name}`)]
   t.match(await folder.run(['node', 'snippets.js', root, ...pages]), /^\d\d+ snippets compile\n$/)
 })

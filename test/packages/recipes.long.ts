@@ -8,11 +8,15 @@ import { FreshFolder } from './fresh-folder.ts'
 
 const folder = await FreshFolder.with(t, 'recipes')
 
-/** Writes the first code block below a heading as a module, which gets its `cache` and `pool` from `globalThis`. */
+/** Writes the first code block below a heading as a module, which gets its client from `globalThis`. */
 function extract(page: string, heading: string, file: string): void {
   const text = readFileSync(join(root, 'docs', page), 'utf8')
   const [, code] = new RegExp(`^## ${heading}$.*?^\`\`\`ts\n(.*?)^\`\`\`$`, 'ms').exec(text) ?? []
   if (code === undefined) throw new Error(`docs/${page} has no code below "${heading}"`)
+  writeModule(code, file)
+}
+
+function writeModule(code: string, file: string): void {
   const compilerOptions = { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ES2022 }
   writeFileSync(join(folder.path, file), ts.transpileModule(code, { compilerOptions }).outputText)
 }
@@ -25,7 +29,7 @@ test('20,000 visitors of the GraphQL resolver get their messages, and leave noth
 })
 
 test('the recipe for transactions never leaves an old or uncommitted price in the cache', async (t) => {
-  extract('loading.md', 'Database transactions', 'transaction-recipe.js')
+  writeModule(readFileSync(join(root, 'examples/recipes/transactions.ts'), 'utf8'), 'transaction-recipe.js')
   // This program of Debian's package `postgresql` runs a command beside a temporary server.
   const output = await folder.run(['/usr/bin/pg_virtualenv', '-t', process.execPath, 'transactions.js'])
   t.strictSame(JSON.parse(/^\{.*/m.exec(output)?.[0] ?? output), {

@@ -1,4 +1,4 @@
-import { readFile } from 'node:fs/promises'
+import { readdir, readFile } from 'node:fs/promises'
 import { Cache } from '#sdk/cache.js'
 import { Ringhold } from '#sdk/client.js'
 import { Hash } from '#sdk/operations/hash.js'
@@ -48,7 +48,11 @@ test('the SDK reference gives the same defaults and error properties as the code
   }
 })
 
-test('the SDK reference has a signature and an example for every method', async (t) => {
+test('the SDK reference has a signature for every method, and the manual an example that runs', async (t) => {
+  const docs = new URL('../../../docs/', import.meta.url)
+  const names = (await readdir(docs)).filter((name) => name.endsWith('.md'))
+  const manual = (await Promise.all(names.map((name) => readFile(new URL(name, docs), 'utf8')))).join('')
+  const examples = manual.match(/<!-- runs .*?\n```$/gms)?.join('') ?? ''
   const methods = [Cache.prototype, Ringhold.prototype]
     .flatMap((prototype) => Object.entries(Object.getOwnPropertyDescriptors(prototype)))
     .filter(([name, { value }]) => name !== 'constructor' && typeof value === 'function')
@@ -57,15 +61,17 @@ test('the SDK reference has a signature and an example for every method', async 
   for (const [name] of methods) {
     const section = sections.find((text) => text.split('\n', 1)[0]?.split(', ').includes(`\`${name}\``)) ?? ''
     t.match(section, new RegExp(`^${name}[<(]`, 'm'), `the signature of ${name}`)
-    t.match(section, '<!-- runs ', `an example of ${name}`)
+    t.ok(section.includes('<!-- runs ') || examples.includes(`.${name}(`), `an example of ${name}`)
   }
 })
 
-test('the SDK reference has a signature and a sentence for every method of a handle', async (t) => {
-  const handles = { hash: Hash, memberSet: MemberSet, sortedSet: SortedSet, limiter: Limiter }
-  const methods = Object.entries(handles).flatMap(([handle, { prototype }]) =>
-    Object.getOwnPropertyNames(prototype).flatMap((name) => (name === 'constructor' ? [] : `${handle}.${name}`)),
-  )
-  const sections = reference.matchAll(/^#### `(\w+\.(\w+))`\n\n```ts\n\2\([^`]+```\n\n[A-Z]/gm)
-  t.strictSame([...sections].map(([, method]) => method).sort(), methods.sort())
+test('the SDK reference describes every method of a handle', async (t) => {
+  const methodsOf = (prototype: object) =>
+    Object.getOwnPropertyNames(prototype).filter((name) => name !== 'constructor')
+  for (const { name, prototype } of [Hash, MemberSet, SortedSet]) {
+    const section = reference.split(`\n### \`${name}\`\n`)[1]?.split('\n#')[0] ?? ''
+    t.strictSame(section.match(/(?<=^\| `)\w+(?=\()/gm)?.sort(), methodsOf(prototype).sort(), name)
+  }
+  const sections = reference.matchAll(/^#### `limiter\.(\w+)`\n\n```ts\n\1\([^`]+```\n\n[A-Z]/gm)
+  t.strictSame([...sections].map(([, method]) => method).sort(), methodsOf(Limiter.prototype).sort())
 })

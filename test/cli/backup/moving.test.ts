@@ -16,8 +16,12 @@ import { fleetOf } from './backup-fleet.ts'
 const guide = readFileSync(new URL('../../../../docs/migrating-from-redis.md', import.meta.url), 'utf8')
 const section = guide.split('## Move to another fleet\n')[1] ?? ''
 const [backup = '', restore = ''] = section.match(/(?<=^ +ringhold ).*/gm) ?? []
-const blocks = section.replace(/^import .*/gm, '').matchAll(/```[jt]s\n(.*?)```/gs)
-const [script = '', typedCode = ''] = Array.from(blocks, ([, code]) => code)
+const recipe = (name: string) =>
+  readFileSync(new URL(`../../../../examples/recipes/${name}`, import.meta.url), 'utf8').replace(
+    /^import .*|^export /gm,
+    '',
+  )
+const [script, typedCode] = [recipe('delete-outdated-copies.js'), recipe('write-to-both-fleets.ts')]
 const { code: applicationCode } = await transform(typedCode, { loader: 'ts' })
 const AsyncFunction = (async () => {}).constructor
 

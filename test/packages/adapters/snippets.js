@@ -1,5 +1,5 @@
 /**
- * Usage: node snippets.js ROOT PAGE... Type-checks the code blocks of Markdown files as TypeScript in strict mode. Prints
+ * Usage: node snippets.js ROOT PAGE... Type-checks scripts, and the code blocks of Markdown files, as TypeScript in strict mode. Prints
  * the compiler's errors with their lines in the Markdown file, or the number of blocks if there are no errors. It also
  * checks schema-types.mts, which would take twice as long in a program of its own.
  *
@@ -32,6 +32,7 @@ function write(path, text) {
 const [root, ...pages] = process.argv.slice(2)
 const files = pages.flatMap((page) => {
   const text = readFileSync(resolve(root, page), 'utf8')
+  if (!page.endsWith('.md')) return write(`snippets/${page}.ts`, text)
   return [...text.matchAll(/^ *```(?:js|(?<!^#[^\n]*\n\n```)ts)\n(.*?)^ *```$/gms)].flatMap(({ 1: code, index }) => {
     if (testedElsewhere.test(code)) return []
     const line = text.slice(0, index).split('\n').length

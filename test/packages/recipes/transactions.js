@@ -16,7 +16,7 @@ function runHook(name) {
   hooks[name] = undefined
   return hook?.()
 }
-globalThis.cache = cache
+globalThis.client = cache
 globalThis.pool = {
   async query(...args) {
     const result = await database.query(...args)
