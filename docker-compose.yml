@@ -10,7 +10,7 @@
 # list and ignore their own entry in it, so they can start in any order.
 #
 # The first start generates the shared secret with which nodes authenticate each other, and stores it in a volume.
-# Clients are not authenticated, so the ports are published on 127.0.0.1 only.
+# The line `anonymous admin` admits clients without an access token, so the ports are published on 127.0.0.1 only.
 
 # Only the `secret` service builds the image, because concurrent builds of one tag race. The others wait for it.
 x-image: &image
@@ -37,6 +37,8 @@ x-node: &node
     - no-new-privileges:true
   volumes:
     - secret:/run/ringhold:ro
+  # Each container writes its own access token file, because `up --no-deps` does not run the `secret` service.
+  command: [sh, -c, 'echo "anonymous admin" > /tmp/tokens && exec node services/cache-node/dist/main.js']
 
 # The `ringhold` CLI. It reaches the nodes by their service names.
 x-command: &command
@@ -59,6 +61,7 @@ x-environment: &environment
   RINGHOLD_MEMORY: auto
   RINGHOLD_RESP_PORT: '7201'
   RINGHOLD_SECRET_FILE: /run/ringhold/secret
+  RINGHOLD_TOKENS: /tmp/tokens
   RINGHOLD_CONSOLE_URL: http://127.0.0.1:${CONSOLE_PORT:-7070}
   NODE_OPTIONS: --max-old-space-size=320
 

@@ -3,6 +3,7 @@ import type { Topology } from '@ringhold/sdk/internal/protocol'
 import { type Balances, leaksOf, loansOf } from '#support/balances.js'
 import { freePorts } from '#support/free-ports.js'
 import { NodeProcess } from '#support/node-process.js'
+import { openTokensFile } from '#support/open-tokens.js'
 import { patienceMs, until } from '#support/until.js'
 import type { Network } from './network.ts'
 
@@ -58,7 +59,6 @@ export interface Report extends Balances {
 const requestTimeoutMs = 3_000
 /** Polling faster would take CPU time away from the nodes while they converge. */
 const pollMs = 100
-/** The nodes need a shared secret because they may listen on addresses other than loopback. */
 const secret = 'the-secret-of-a-fleet-in-trouble'
 
 export class Fleet {
@@ -230,6 +230,7 @@ export class Fleet {
         RINGHOLD_PEER_PORT: String(address.peerPort),
         RINGHOLD_SEEDS: seeds.join(','),
         RINGHOLD_SECRET: secret,
+        ...(address.namespace !== undefined && { RINGHOLD_TOKENS: openTokensFile }),
         ...(copies !== undefined && { RINGHOLD_COPIES: String(copies) }),
         ...(memory !== undefined && { RINGHOLD_MEMORY: memory }),
         ...envOf?.(index),

@@ -1,8 +1,6 @@
 # Five nodes in a Docker Swarm. No port is published: applications join the network and reach any node at
 # http://node:7001, or at redis://node:7201 with a Redis client.
-#
-#     openssl rand -hex 32 | docker secret create ringhold -
-#     IMAGE=registry.example/ringhold-node:0.12.0 docker stack deploy --compose-file deploy/swarm.yml cache
+# docs/deploy.md#docker-swarm shows how to create the two secrets, and how to deploy the stack.
 #
 # In an application's stack file, declare the network `cache_ringhold` as `external`.
 #
@@ -40,9 +38,11 @@ services:
       # The node derives its memory for entries from the limit below; see docs/configuration.md#memory.
       RINGHOLD_MEMORY: auto
       RINGHOLD_SECRET_FILE: /run/secrets/ringhold
+      RINGHOLD_TOKENS: /run/secrets/ringhold-tokens
       NODE_OPTIONS: --max-old-space-size=320
     secrets:
       - ringhold
+      - ringhold-tokens
     networks:
       - ringhold
     deploy:
@@ -71,3 +71,7 @@ networks:
 secrets:
   ringhold:
     external: true
+  # A secret cannot change, so each new version of the access token file needs a new name.
+  ringhold-tokens:
+    external: true
+    name: ${TOKENS_SECRET:-ringhold-tokens}

@@ -121,7 +121,8 @@ secret:
 
 # Clients authenticate with access tokens. See docs/access.md.
 accessTokens:
-  # If false, every client that the network policy admits may do everything.
+  # If false, every client that the network policy admits may do everything. Clients must then send no access token or
+  # password, because nodes refuse one that they do not know.
   # Example: enabled: false
   enabled: true
   # The permissions of each client. The chart generates an access token for each name, and stores it under that key in

@@ -8,9 +8,6 @@
 - op: add
   path: /spec/template/spec/containers/0/env/-
   value: { name: RINGHOLD_TLS_CA, value: /run/secrets/ringhold-tls/ca.crt }
-- op: add
-  path: /spec/template/spec/containers/0/env/-
-  value: { name: RINGHOLD_TOKENS, value: /run/secrets/ringhold-tokens/tokens }
 
 # These two are for the CLI in `kubectl exec`, which must reach each pod by a name in the certificate.
 - op: add
@@ -24,11 +21,5 @@
   path: /spec/template/spec/containers/0/volumeMounts/-
   value: { name: tls, mountPath: /run/secrets/ringhold-tls, readOnly: true }
 - op: add
-  path: /spec/template/spec/containers/0/volumeMounts/-
-  value: { name: tokens, mountPath: /run/secrets/ringhold-tokens, readOnly: true }
-- op: add
   path: /spec/template/spec/volumes/-
   value: { name: tls, secret: { secretName: ringhold-tls } }
-- op: add
-  path: /spec/template/spec/volumes/-
-  value: { name: tokens, secret: { secretName: ringhold-tokens } }

@@ -1,9 +1,9 @@
-# A fleet of three nodes. They authenticate each other with a shared secret, which you create once:
+# A fleet of three nodes. docs/kubernetes.md#install-without-helm shows how to create its two Secrets:
 #
-#     kubectl create secret generic ringhold --from-literal=secret="$(openssl rand -hex 32)"
-#     kubectl apply -k deploy/kubernetes
+#     ringhold           secret    the nodes' shared secret
+#     ringhold-tokens    tokens    the hashes of the clients' access tokens
 #
-# ../kubernetes-tls adds TLS and access tokens.
+# ../kubernetes-tls adds TLS.
 #
 # To customize the deployment, create your own kustomization with this folder as a resource:
 #

@@ -58,6 +58,8 @@ spec:
               value: auto
             - name: RINGHOLD_SECRET_FILE
               value: /run/secrets/ringhold/secret
+            - name: RINGHOLD_TOKENS
+              value: /run/secrets/ringhold-tokens/tokens
             # Spreads copies over zones. The value is empty before Kubernetes 1.35, which adds the zone label to pods.
             - name: RINGHOLD_ZONE
               valueFrom:
@@ -84,6 +86,9 @@ spec:
           volumeMounts:
             - name: secret
               mountPath: /run/secrets/ringhold
+              readOnly: true
+            - name: tokens
+              mountPath: /run/secrets/ringhold-tokens
               readOnly: true
           ports:
             - name: clients
@@ -138,3 +143,6 @@ spec:
         - name: secret
           secret:
             secretName: ringhold
+        - name: tokens
+          secret:
+            secretName: ringhold-tokens

@@ -96,6 +96,14 @@ test('five containers form one fleet', async (t) => {
       t.equal((await fetch(`${urls[0]}/v1/caches/default/keys/${key}`, { method: 'DELETE' })).status, 204, key)
   })
 
+  await t.test('a peer without the secret is refused', async (t) => {
+    const seed = ['INSECURE=1', 'SEEDS=node-1:7101'].map((setting) => `--env=RINGHOLD_${setting}`)
+    const id = await docker('run', '--detach', `--network=${compose.network}`, ...seed, 'ringhold-node')
+    t.teardown(() => docker('rm', '--force', id))
+    await until(async () => (await docker('logs', id)).includes('rejects it'), 'the seed rejects it', waitOptions)
+    t.equal((await topologyOf(urls[0] as string)).members.length, services.length)
+  })
+
   await t.test('any node serves any key', async (t) => {
     for (const [at, url] of urls.entries()) {
       const path = `/v1/caches/default/keys/from-${at}`

@@ -10,17 +10,17 @@ const root = fileURLToPath(new URL('../../../', import.meta.url))
 const printedUrl = 'http://127.0.0.1:7001'
 
 /**
- * Bundles the example with only its URL changed. Returns the file, which is removed when the test ends, the output that
- * the README promises, and the keys that the example writes.
+ * Bundles the example with only its URL changed, and with an access token if one is given. Returns the file, which is
+ * removed when the test ends, the output that the README promises, and the keys that the example writes.
  */
-export async function readmeExample(t: Test, url: string) {
+export async function readmeExample(t: Test, url: string, token?: string) {
   const [, code = ''] = /^```js\n(.*?)^```/ms.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? []
   if (!code.includes(printedUrl)) throw new Error(`the README's first example does not connect to ${printedUrl}`)
   const folder = mkdtempSync(join(tmpdir(), 'ringhold-example-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   const file = join(folder, 'example.mjs')
   await build({
-    stdin: { contents: code.replace(printedUrl, url), resolveDir: root },
+    stdin: { contents: code.replace(printedUrl, url).replace('nodes:', `token: ${JSON.stringify(token)}, nodes:`), resolveDir: root },
     outfile: file,
     bundle: true,
     platform: 'node',

@@ -11,7 +11,7 @@ const read = (path: string) => readFileSync(`${root}${path}`, 'utf8')
 const plain = {
   image: { tag: 'latest' },
   secret: { existingSecret: 'ringhold' },
-  accessTokens: { enabled: false },
+  accessTokens: { existingSecret: 'ringhold-tokens' },
 }
 
 function manifests(): Objects {
@@ -72,10 +72,13 @@ test('the chart renders the fleet of deploy/kubernetes', async (t) => {
   t.strictSame(withoutAdditions(await render(plain)), withDefaultsInEnv(manifests()))
 })
 
-test('with TLS and access tokens, the chart renders the fleet of deploy/kubernetes-tls', async (t) => {
+test('with TLS, the chart renders the fleet of deploy/kubernetes-tls', async (t) => {
   const patched = patchedManifests(t, read('deploy/kubernetes-tls/stateful-set-patch.yaml'))
-  const secrets = { accessTokens: { existingSecret: 'ringhold-tokens' }, tls: { existingSecret: 'ringhold-tls' } }
-  t.strictSame(withoutAdditions(await render({ ...plain, ...secrets })), withDefaultsInEnv(patched))
+  const tls = { existingSecret: 'ringhold-tls' }
+  t.strictSame(withoutAdditions(await render({ ...plain, tls })), withDefaultsInEnv(patched))
+  const { containers, volumes } = patched.pod.spec
+  for (const list of [volumes, containers[0].volumeMounts, containers[0].env])
+    t.equal(new Set(list.map(({ name }: Yaml) => name)).size, list.length, 'the patch repeats no name')
 })
 
 test('the patch for IPv6 in deploy/kubernetes has the effect of the value', async (t) => {

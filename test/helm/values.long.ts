@@ -209,3 +209,21 @@ test('releases with any name share a namespace without sharing names, pods or a 
     t.strictSame([objects.pod.metadata.labels, ...selectors], Array(8).fill(labels))
   }
 })
+
+test('without access tokens, the nodes get a file that admits every client, unless they require certificates', async (t) => {
+  const mutual = { existingSecret: 'tls', mutual: true }
+  for (const [tls, line] of [
+    [{}, 'anonymous admin'],
+    [{ existingSecret: 'tls' }, 'anonymous admin'],
+    [{ ...mutual, optional: true }, 'anonymous admin'],
+    [mutual, undefined],
+  ] as const) {
+    const { pod, env } = await render({ accessTokens: { enabled: false }, tls })
+    const isTokens = ({ name }: Yaml) => name === 'tokens'
+    const [item] = pod.spec.volumes.find(isTokens)?.downwardAPI.items ?? []
+    const [, annotation = ''] = /^metadata\.annotations\['(.+)'\]$/.exec(item?.fieldRef.fieldPath) ?? []
+    t.equal(pod.metadata.annotations[annotation], line, JSON.stringify(tls))
+    const mount = pod.spec.containers[0].volumeMounts.find(isTokens)
+    t.equal(env.RINGHOLD_TOKENS, mount && `${mount.mountPath}/${item.path}`)
+  }
+})

@@ -2,9 +2,6 @@
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { text } from 'node:stream/consumers'
-import { fileURLToPath } from 'node:url'
-
-const manifests = fileURLToPath(new URL('../../../deploy/kubernetes', import.meta.url))
 
 /** The timeouts allow for image pulls, graceful shutdowns, and the kubelet's delay in updating a mounted Secret. */
 export const changeWithin = '--timeout=300s'
@@ -59,16 +56,6 @@ export class Namespace {
       child.on('error', reject).on('close', async () => reject(new Error(`kubectl port-forward: ${await problem}`)))
     })
   }
-
-  /** Sends a GET request to a node through the API server's proxy, which avoids starting a process in the pod. */
-  async getJson<T>(pod: string, path: string): Promise<T> {
-    return JSON.parse(await run(['get', '--raw', `/api/v1/namespaces/${this.name}/pods/${pod}:7001/proxy${path}`])) as T
-  }
-}
-
-/** Returns the manifests that `kubectl apply -k deploy/kubernetes` would apply. */
-export function fleetObjects(): Promise<string> {
-  return run(['kustomize', manifests])
 }
 
 /** Runs kubectl and resolves with its stdout. Rejects with its stderr if it fails. */

@@ -1,9 +1,9 @@
 /** Checks where the scheduler puts the pods. Besides the requirements of fleet.long.ts, the cluster needs four hosts. */
-import { randomUUID } from 'node:crypto'
 import { type Test, test } from '#tap'
 import { chart } from '../helm/helm.ts'
 import type { Yaml } from '../helm/render.ts'
-import { changeWithin, fleetObjects, Namespace } from './kubectl.ts'
+import { changeWithin, Namespace } from './kubectl.ts'
+import { Manifests } from './manifests.ts'
 import { localImage, name, Release } from './release.ts'
 
 const zoneLabel = 'topology.kubernetes.io/zone'
@@ -31,13 +31,12 @@ test('the chart puts its pods on three hosts', async (t) => {
 })
 
 test('the manifests put their pods on three hosts', async (t) => {
-  const space = new Namespace(`ringhold-manifests-${process.pid}`)
-  t.teardown(() => space.delete())
-  await space.create()
-  await space.run('create', 'secret', 'generic', 'ringhold', `--from-literal=secret=${randomUUID()}`)
-  await space.make(await fleetObjects())
-  await space.run('rollout', 'status', 'statefulset/ringhold', changeWithin)
-  const hosts = await space.run('get', 'pods', '--output=jsonpath={.items[*].spec.nodeName}')
+  const fleet = new Manifests('ringhold-manifests')
+  t.teardown(() => fleet.remove())
+  await fleet.create()
+  await fleet.install()
+  await fleet.rolledOut()
+  const hosts = await fleet.space.run('get', 'pods', '--output=jsonpath={.items[*].spec.nodeName}')
   t.equal(new Set(hosts.split(' ')).size, 3)
 })
 

@@ -3,6 +3,7 @@ import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Ringhold } from '@ringhold/sdk'
+import { openTokensFile } from '#support/open-tokens.js'
 import { until } from '#support/until.js'
 import { test } from '#tap'
 import { Application } from '../end-to-end/application.ts'
@@ -31,7 +32,8 @@ test('a fleet adopts a secret in three rounds and rotates it without a restart, 
   await cache.setMany(entries)
   const application = new Application(cache, 'application', entries)
 
-  for (const env of [{ RINGHOLD_INSECURE: '1', RINGHOLD_SECRET_FILE: file }, { RINGHOLD_SECRET_FILE: file }]) {
+  const files = { RINGHOLD_SECRET_FILE: file, RINGHOLD_TOKENS: openTokensFile }
+  for (const env of [{ RINGHOLD_INSECURE: '1', ...files }, files]) {
     for (const at of fleet.urls.keys()) await fleet.replace(at, { env })
   }
   const isAuthenticated = async (...secrets: string[]) => {

@@ -4,6 +4,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { Ringhold } from '#sdk/index.js'
+import { openTokensFile } from '#support/open-tokens.js'
 import { patienceMs, until } from '#support/until.js'
 import { Bridge, cli, type Machine, type Variables } from './machines.ts'
 
@@ -25,7 +26,7 @@ const bridge = new Bridge(addressesOf(9))
 const machines = await Promise.all([1, 2].map((number) => bridge.add(`replica-${number}`, addressesOf(number))))
 bridge.publish(machines.map(({ addresses: [address = ''] }) => [address, 'cache.internal']))
 await cli('certs /run/tls cache.internal')
-const shared = { RINGHOLD_SEEDS: 'cache.internal:7101', RINGHOLD_SECRET: 'a-secret-of-enough-characters' }
+const shared = { RINGHOLD_SEEDS: 'cache.internal:7101', RINGHOLD_SECRET: 'a-secret-of-enough-characters', RINGHOLD_TOKENS: openTokensFile }
 for (const machine of machines) machine.start(['node', 'services/cache-node/dist/main.js'], { ...shared, ...variables })
 process.stdout.write(JSON.stringify(await reportOn(machines[0] as Machine)), () => process.exit(0))
 
@@ -36,7 +37,7 @@ async function reportOn(first: Machine): Promise<InterfacesReport> {
   const { urls } = JSON.parse(readyLine() as string)
   const client = await Ringhold.connect({
     nodes: `${new URL(urls.client).protocol}//cache.internal:7001`,
-    tls: { ca: readFileSync('/run/tls/ca.pem'), servername: 'cache.internal' },
+    tls: variables.RINGHOLD_TLS_CA ? { ca: readFileSync('/run/tls/ca.pem'), servername: 'cache.internal' } : undefined,
     timeoutMs: patienceMs,
   })
   const copies = await until(async () => {

@@ -3,7 +3,7 @@
 import { randomBytes, X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { decodeText } from '@ringhold/cache-node/internal/settings'
+import { decodeText, tokensFileAsTokenIn } from '@ringhold/cache-node/internal/settings'
 import { TokenList } from '@ringhold/cache-node/internal/tokens'
 import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { ownCommand } from '../fleet/own-command.ts'
@@ -39,8 +39,13 @@ function issuerOf(cert: string): string | undefined {
   })
 }
 
-/** Throws RINGHOLD_BAD_OPTION if the nodes would refuse the requests with which `up` checks that they are ready. */
+/**
+ * Throws RINGHOLD_BAD_OPTION if the nodes would refuse the requests with which `up` checks that they are ready, or if
+ * the access token is the path of a file. The nodes do not inherit the access token, so they cannot refuse that.
+ */
 export function checkToken(env: NodeJS.ProcessEnv): void {
+  const mixUp = tokensFileAsTokenIn(env)
+  if (mixUp !== undefined) throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: mixUp })
   const { RINGHOLD_TOKENS: file = '', RINGHOLD_TOKEN: token } = env
   const list = tokenListOf(env)
   if (list === undefined || principalOf(list, token) !== undefined) return

@@ -2,6 +2,12 @@
 {{- $name := include "ringhold.name" . }}
 {{- $hosts := list (print $name ".$(POD_NAMESPACE)") (print "$(POD_NAME)." $name "-peers") (print "$(POD_NAME)." $name "-peers.$(POD_NAMESPACE)") }}
 {{- $hasSeparateCa := or (.Values.tls.ca).existingSecret (.Values.tls.ca).existingConfigMap }}
+{{- $annotations := dict "ringhold/must-match" (include "ringhold.mustMatch" .) }}
+{{- /* Unless nodes require client certificates, they start only with an access token file. */ -}}
+{{- $hasTokensFile := or .Values.accessTokens.enabled .Values.tls.optional (not .Values.tls.mutual) }}
+{{- if and $hasTokensFile (not .Values.accessTokens.enabled) }}
+  {{- $_ := set $annotations "ringhold/tokens" "anonymous admin" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -18,7 +24,7 @@ spec:
   minReadySeconds: {{ int . }}
   {{- end }}
   template:
-    metadata: {{- include "ringhold.podMetadata" (list . "node" (dict "ringhold/must-match" (include "ringhold.mustMatch" .))) | nindent 6 }}
+    metadata: {{- include "ringhold.podMetadata" (list . "node" $annotations) | nindent 6 }}
     spec:
       # This covers the preStop pause (5 s), the longest handover, and the rest of a graceful shutdown (8 s).
       terminationGracePeriodSeconds: {{ add 20 (div (int (dig "RINGHOLD_LEAVE_TIMEOUT_MS" 600000 .Values.env)) 1000) }}
@@ -71,7 +77,7 @@ spec:
             - name: RINGHOLD_RESP_PORT
               value: '7201'
             {{- end }}
-            {{- if .Values.accessTokens.enabled }}
+            {{- if $hasTokensFile }}
             - name: RINGHOLD_TOKENS
               value: /run/secrets/ringhold-tokens/tokens
             {{- end }}
@@ -110,7 +116,7 @@ spec:
             {{- if .Values.tls.existingSecret }}
             - { name: tls, mountPath: /run/secrets/ringhold-tls, readOnly: true }
             {{- end }}
-            {{- if .Values.accessTokens.enabled }}
+            {{- if $hasTokensFile }}
             - { name: tokens, mountPath: /run/secrets/ringhold-tokens, readOnly: true }
             {{- end }}
             {{- if $hasSeparateCa }}
@@ -171,6 +177,11 @@ spec:
           secret:
             secretName: {{ include "ringhold.tokensName" . | quote }}
             items: [{ key: tokens, path: tokens }]
+        {{- else if $hasTokensFile }}
+        # This file is part of the pod, so an upgrade or a rollback cannot remove it from a node that still needs it.
+        - name: tokens
+          downwardAPI:
+            items: [{ path: tokens, fieldRef: { fieldPath: "metadata.annotations['ringhold/tokens']" } }]
         {{- end }}
         {{- if $hasSeparateCa }}
         {{- include "ringhold.caVolume" . | nindent 8 }}

@@ -3,8 +3,10 @@ import { debuglog } from 'node:util'
 import { isAssertionFailure, selfChecks } from '@ringhold/sdk/internal/protocol'
 import { keepTicksFast } from '@ringhold/sdk/internal/transport'
 import closeWithGrace from 'close-with-grace'
+import { isLoopback } from './config/addresses.ts'
 import { configOf } from './config/config.ts'
 import { checkContainer, containerLimit, serviceVariables, withParentLimits } from './config/container.ts'
+import { exposureErrorOf } from './config/protected-mode.ts'
 import { exitCodeOf } from './config/start-failures.ts'
 import { isAuto } from './config/values.ts'
 import type { CacheNode } from './node.ts'
@@ -100,8 +102,14 @@ function stopWithProcess(node: CacheNode): void {
   })
 }
 
-/** Ends `--check` with the warnings about the node's files, all of which it has read and validated when it was created. */
+/**
+ * Ends `--check` with the warnings about the node's files, all of which it has read and validated when it was created.
+ * Rejects if protected mode would stop the node.
+ */
 async function endCheck({ config, watchedFiles }: CacheNode): Promise<never> {
+  const refusal = exposureErrorOf(config)
+  const address = { host: config.host, port: config.peerPort, variable: 'RINGHOLD_PEER_PORT' }
+  if (refusal !== undefined && !(await isLoopback(address))) throw refusal
   for (const files of Object.values(watchedFiles))
     for (const warning of files?.warnings ?? []) newLogger(config).warn(warning)
   await endLog()

@@ -2,7 +2,7 @@
 
 export { allocatorEnv } from './config/allocator.ts'
 export { groupingCachesIn } from './config/caches-variable.ts'
-export { credentialAsPathIn } from './config/credential-paths.ts'
+export { credentialAsPathIn, tokensFileAsTokenIn } from './config/credential-paths.ts'
 export { isLocalHost } from './config/machine.ts'
 export { appendedLine, decodeText, encodingOf } from './config/text-file.ts'
 export { clientTlsOf, type PemFile } from './config/tls-files.ts'

@@ -26,6 +26,8 @@ test('up refuses a missing or unknown access token at once, and prints only read
   const { stdout: token } = await called(['token', 'reports', 'read', '--file', env.RINGHOLD_TOKENS], {})
   t.match(await called(['up'], env), { code: 2, stderr: /needs an access token.*export RINGHOLD_TOKEN=/ })
   t.match(await called(['up', '--token', 'wrong'], env), { code: 2, stderr: /is not listed in/ })
+  const mixedUp = { RINGHOLD_STATE_DIR: folder, RINGHOLD_TOKEN: env.RINGHOLD_TOKENS }
+  t.match(await called(['up'], mixedUp), { code: 2, stderr: /RINGHOLD_TOKEN is the path of a file/ })
   const nodes = [{ name: 'node-1', url: 'http://a:1', respPort: 2 }]
   const reader = { ...env, RINGHOLD_TOKEN: token.trim() }
   t.notMatch(tryThis(nodes, reader).join(), /PUT|fill/)

@@ -28,16 +28,6 @@ test('a variable that cannot do what it seems to say gets one warning, and an or
   }
 })
 
-test('a file in RINGHOLD_TOKEN gets a warning without its path, unless RINGHOLD_TOKENS is set', async (t) => {
-  const file = import.meta.filename
-  const warningsOf = (RINGHOLD_TOKEN: string, RINGHOLD_TOKENS = '') =>
-    configOf({ RINGHOLD_SECRET: secret, RINGHOLD_TOKEN, RINGHOLD_TOKENS }).warnings
-  t.match(warningsOf(file), [/^RINGHOLD_TOKEN [^/]* RINGHOLD_TOKENS[^/]*$/])
-  t.strictSame(warningsOf(file, file), [])
-  for (const token of [`rh_${'a'.repeat(43)}`, 'a'.repeat(5_000), import.meta.dirname])
-    t.strictSame(warningsOf(token), [])
-})
-
 test('a secret file with an assignment keeps its meaning, and gets a warning', async (t) => {
   const line = `RINGHOLD_SECRET=${secret}`
   t.match(readSecretFile(Buffer.from(line)), { secrets: [line], warnings: [/line 1 begins with a name/] })

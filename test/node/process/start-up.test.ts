@@ -1,6 +1,7 @@
 import { createServer } from 'node:net'
 import { freePorts } from '#support/free-ports.js'
 import { type NodeProcess, startProcess } from '#support/node-process.js'
+import { openTokensFile } from '#support/open-tokens.js'
 import { until } from '#support/until.js'
 import { type Test, test } from '#tap'
 
@@ -79,13 +80,24 @@ test('two ports with the same number cause one error line and exit code 2', asyn
   await failsWith(t, node, 2, /^ringhold: RINGHOLD_BAD_CONFIG: RINGHOLD_PORT and RINGHOLD_RESP_PORT are both 7001/)
 })
 
-test('a node on a non-loopback address refuses to start without a secret, and says what to set', async (t) => {
-  for (const host of ['0.0.0.0', '192.0.2.1']) {
-    const node = startProcess(t, { env: { RINGHOLD_HOST: host } })
-    const line =
-      /^ringhold: RINGHOLD_BAD_CONFIG: RINGHOLD_HOST=\S+ is reachable from other machines.* RINGHOLD_SECRET .*RINGHOLD_INSECURE=1/
+test('a node beyond loopback refuses to start without credentials, and --check says the same', async (t) => {
+  const secret = { RINGHOLD_SECRET: 'the-secret-of-this-test' }
+  const rows: [env: Record<string, string>, line: RegExp][] = [
+    [{ RINGHOLD_HOST: '192.0.2.1' }, /HOST=192\.0\.2\.1 is reachable from other machines, but no secret is set, and/],
+    [{ RINGHOLD_HOST: '0.0.0.0', ...secret }, /^ringhold: RINGHOLD_BAD_CONFIG: .* but clients need no access token/],
+  ]
+  for (const [env, line] of rows) {
+    const [node, check] = [startProcess(t, { env }), startProcess(t, { env, args: ['--check'] })]
     await failsWith(t, node, 2, line)
+    t.equal(node.stdout, '', 'it has opened no port')
+    t.strictSame([await check.ended, check.stderr], [2, node.stderr])
   }
+})
+
+test('--check passes without credentials on loopback, and with them on any address', async (t) => {
+  const open = { RINGHOLD_SECRET: 'the-secret-of-this-test', RINGHOLD_TOKENS: openTokensFile }
+  for (const env of [{ RINGHOLD_HOST: 'localhost' }, { RINGHOLD_HOST: '0.0.0.0', ...open }])
+    t.equal(await startProcess(t, { env, args: ['--check'] }).ended, 0, env.RINGHOLD_HOST)
 })
 
 test('an unreadable or empty secret file causes one error line and exit code 2', async (t) => {

@@ -13,7 +13,7 @@ import type { Caches } from './caches.ts'
 import { cachesOf } from './caches-variable.ts'
 import type { CertificateFiles } from './certificates.ts'
 import { autoMemoryBytes, containerLimit, isServiceVariable, withParentLimits } from './container.ts'
-import { credentialAsPathIn } from './credential-paths.ts'
+import { credentialAsPathIn, tokensFileAsTokenIn } from './credential-paths.ts'
 import { checkSubnet } from './subnet.ts'
 import { booleanOf, bytesOf, isAuto, listOf, unquotedEnvironment, withoutCredentials } from './values.ts'
 import { variableWarnings } from './variable-warnings.ts'
@@ -40,7 +40,7 @@ export const variables = Type.Object({
     default: 'ringhold',
     description: 'Fleet (cluster) name. Nodes with a different fleet name cannot join',
   }),
-  RINGHOLD_HOST: Type.String({ default: '127.0.0.1', description: 'Address to listen on' }),
+  RINGHOLD_HOST: Type.String({ default: '127.0.0.1', description: 'Address to listen on. Beyond loopback, the node needs a secret, and access tokens or mutual TLS' }),
   RINGHOLD_PORT: Type.Integer({ ...port, default: 7001, description: 'Port for clients; 0 picks a free port' }),
   RINGHOLD_PEER_PORT: Type.Integer({
     ...port,
@@ -129,12 +129,12 @@ export const variables = Type.Object({
   RINGHOLD_INSECURE: Type.Enum(['0', '1'], {
     default: '0',
     description:
-      'Set to 1 to accept nodes that have no secret, and to allow listening on a non-loopback address without a secret',
+      'Set to 1 to accept nodes that have no secret, and to allow listening beyond loopback without a secret or access tokens',
   }),
   RINGHOLD_TOKENS: Type.Optional(
     Type.String({
       description:
-        'Path of the file that lists client access tokens and their permissions; see `ringhold token`. Reloaded when the file changes (default: no client authentication)',
+        'Path of the file that lists client access tokens and their permissions; see `ringhold token`. Reloaded when the file changes (default: none, so clients need no access token)',
     }),
   ),
   RINGHOLD_ALLOWED_HOSTS: Type.String({
@@ -375,14 +375,25 @@ export function nameOfHost(host: string): string {
 function nodeVariables(environment: NodeJS.ProcessEnv): Record<string, string> {
   const own: Record<string, string> = {}
   for (const [name, value] of Object.entries(environment)) {
+    checkByteOrderMark(name)
     if (!name.startsWith('RINGHOLD_') || otherProgramsVariables.has(name)) continue
     if (isServiceVariable(name, value)) continue
     if (!Object.hasOwn(variables.properties, name)) throw badConfig(`unknown variable ${name}${suggestionFor(name)}`)
     if (value) own[name] = value
   }
-  const problem = credentialAsPathIn(own)
+  const problem = credentialAsPathIn(own) ?? tokensFileAsTokenIn(environment)
   if (problem !== undefined) throw badConfig(problem)
   return own
+}
+
+/**
+ * Throws if a byte-order mark has hidden a variable. `node --env-file` keeps the mark in the file's first name, together
+ * with a comment that precedes that name. The comment may hold a credential, so the error leaves it out.
+ */
+function checkByteOrderMark(name: string): void {
+  const hidden = name.startsWith('\ufeff') ? name.match(/RINGHOLD_\w*/g)?.at(-1) : undefined
+  if (hidden !== undefined)
+    throw badConfig(`the env file begins with a byte-order mark, which hides ${hidden}; save it as UTF-8 without one`)
 }
 
 /**

@@ -1,5 +1,8 @@
-/** Detects a credential in a variable that takes its path, where a "file not found" error would print it. */
-import { existsSync } from 'node:fs'
+/**
+ * Detects a credential in a variable that takes its path, where a "file not found" error would print it, and a path in
+ * the variable that takes an access token.
+ */
+import { existsSync, statSync } from 'node:fs'
 
 /** Matches PEM, PEM in base64 as in a Kubernetes Secret, and the base64 between the BEGIN and END lines. */
 const pem = /-----(BEGIN|END) |LS0tLS1CRUdJTi|^M[A-Za-z\d+/]{63}/
@@ -24,4 +27,10 @@ export function credentialAsPathIn(environment: NodeJS.ProcessEnv): string | und
       return `${name} must be the path of a file, such as ${path}, but holds a credential itself`
   }
   return undefined
+}
+
+/** Returns an error detail if RINGHOLD_TOKEN stands where RINGHOLD_TOKENS was meant, or undefined. */
+export function tokensFileAsTokenIn({ RINGHOLD_TOKEN = '', RINGHOLD_TOKENS }: NodeJS.ProcessEnv): string | undefined {
+  if (RINGHOLD_TOKENS || !existsSync(RINGHOLD_TOKEN) || statSync(RINGHOLD_TOKEN).isDirectory()) return undefined
+  return 'RINGHOLD_TOKEN is the path of a file, but nodes read access tokens only from RINGHOLD_TOKENS; rename the variable, or unset it'
 }

@@ -2,7 +2,6 @@
  * Finds variables that are valid, but cannot do what they seem to say. The node starts and uses them as they are
  * written, because a running fleet may depend on that.
  */
-import { existsSync, statSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { listOf, placeholder, secretWarnings, unquotedEnvironment, wildcards, withoutCredentials } from './values.ts'
 
@@ -23,12 +22,6 @@ function problemsOf(name: string, text: string, values: NodeJS.ProcessEnv): stri
       return listOf(text).flatMap(hostProblemsOf)
     case 'RINGHOLD_SEEDS':
       return listOf(text).flatMap(seedProblemsOf)
-    case 'RINGHOLD_TOKEN':
-      return !values.RINGHOLD_TOKENS && existsSync(text) && !statSync(text).isDirectory()
-        ? [
-            'is the path of a file, but nodes read access tokens only from RINGHOLD_TOKENS, so client authentication is off',
-          ]
-        : []
     case 'RINGHOLD_ZONE':
       return zoneProblemsOf(text)
     case 'RINGHOLD_URL':

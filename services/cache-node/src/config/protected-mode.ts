@@ -1,0 +1,36 @@
+/**
+ * Keeps a node that other machines can reach from starting unless it authenticates its peers and its clients, like the
+ * protected mode of Redis. A variable that was lost then stops the node, instead of opening the fleet.
+ */
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
+import type { NodeConfig } from './config.ts'
+
+type AccessConfig = Pick<NodeConfig, 'host' | 'secrets' | 'secretFile' | 'isInsecure' | 'tokens' | 'tls'>
+
+const secretCure =
+  'Run `openssl rand -hex 32 > secret` once, and give every node that file in RINGHOLD_SECRET_FILE.'
+const tokensCure =
+  'Run `ringhold token app write --file tokens`, which prints an access token for your clients, and give every node ' +
+  'that file in RINGHOLD_TOKENS. To admit every client, as a running fleet must until its clients have access tokens, ' +
+  "create the file with `echo 'anonymous admin' >> tokens`."
+
+/** Returns whether a node checks its clients against an access token file, or requires their certificates. */
+export function authenticatesClients({ tokens, tls }: Pick<AccessConfig, 'tokens' | 'tls'>): boolean {
+  return tokens !== undefined || (tls !== undefined && tls.isMutual && !tls.isOptional)
+}
+
+/** Returns the error that stops a node if it listens beyond loopback, or undefined if it may listen anywhere. */
+export function exposureErrorOf(config: AccessConfig): RingholdError | undefined {
+  if (config.isInsecure) return undefined
+  const lacks: [fault: string, cure: string][] = []
+  if (config.secrets.length === 0 && config.secretFile === undefined) lacks.push(['no secret is set', secretCure])
+  if (!authenticatesClients(config)) {
+    const optional = config.tls?.isMutual ? ', and no certificate while RINGHOLD_TLS_OPTIONAL is set' : ''
+    lacks.push([`clients need no access token${optional}`, tokensCure])
+  }
+  if (lacks.length === 0) return undefined
+  return new RingholdError('RINGHOLD_BAD_CONFIG', {
+    detail: `RINGHOLD_HOST=${config.host} is reachable from other machines, but ${lacks.map(([fault]) => fault).join(', and ')}`,
+    advice: lacks.map(([, cure]) => cure).join(' '),
+  })
+}
