@@ -36,7 +36,7 @@ async function connect(t: Test, options: RingholdOptions): Promise<Ringhold> {
 }
 
 /** The scope that each SDK method requires. */
-const methods: readonly [scope: 'read' | 'write' | 'admin', call: (cache: Cache) => Promise<unknown>][] = [
+const methods: readonly [scope: 'read' | 'write', call: (cache: Cache) => Promise<unknown>][] = [
   ['read', (cache) => cache.get('k')],
   ['read', (cache) => cache.getMany(['k', 'l'])],
   ['read', (cache) => cache.count()],
@@ -47,7 +47,8 @@ const methods: readonly [scope: 'read' | 'write' | 'admin', call: (cache: Cache)
   ['write', (cache) => cache.take('n')],
   ['write', (cache) => cache.delete('n')],
   ['write', (cache) => cache.invalidateTag('tag')],
-  ['admin', (cache) => cache.clear()],
+  ['write', (cache) => cache.clear({ prefix: 'k' })],
+  ['write', (cache) => cache.clear()],
 ]
 
 test('`getOrSet` with a read-only access token gets its hits, and takes no lease', async (t) => {

@@ -54,7 +54,7 @@ const needs: Readonly<Record<string, RequiredScope>> = {
   'GET /v1/misses': any,
   'GET /v1/key-sizes': { scope: 'read' },
   'GET /v1/caches/:cache/count': { scope: 'read' },
-  'DELETE /v1/caches/:cache/keys': { scope: 'admin' },
+  'DELETE /v1/caches/:cache/keys': { scope: 'write' },
   'POST /v1/caches/:cache/tags/:tags/invalidate': { scope: 'write' },
   // Each command in a batch is authorized separately.
   'POST /v1/caches/:cache/batch': { scope: 'none', body: { commands: [{ type: 'delete', key: 'k' }] } },

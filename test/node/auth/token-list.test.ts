@@ -30,7 +30,7 @@ test('each line grants its permissions, and a per-cache scope overrides the gene
     const can = {
       read: may(principal, 'get', cache),
       write: may(principal, 'set', cache),
-      admin: may(principal, 'clear', cache),
+      admin: may(principal, 'flush', cache),
     }
     const expected = { read: scope !== 'none', write: scope === 'write' || scope === 'admin', admin: scope === 'admin' }
     t.strictSame(can, expected, `${principal?.name} in ${cache}`)

@@ -67,6 +67,19 @@ test('every command needs an access token with its scope, and a refused command 
   }
 })
 
+test('`write` may run no flush, in a transaction or a script either', async (t) => {
+  const { clientOf } = await guardedNode(t, { shop: 'write' })
+  const shop = await clientOf('shop')
+  await shop.one('SET k 1')
+  const sha = await shop.one(['SCRIPT', 'LOAD', 'return 1'])
+  for (const flush of ['FLUSHDB', 'FLUSHALL', 'SCRIPT FLUSH']) {
+    t.match(await shop.one(flush), /^-NOPERM .*admin/, flush)
+    t.match(await shop.all('MULTI', flush, 'EXEC'), [/OK/, /^-/, /^-EXECABORT/])
+    t.match(await shop.one(['EVAL', 'return redis.call(unpack(ARGV))', '0', ...flush.split(' ')]), /^-/)
+  }
+  t.strictSame(await shop.all('GET k', `SCRIPT EXISTS ${sha}`), ['1', [1]])
+})
+
 test('scopes per cache and revocation apply, and refusals and clears are audited', async (t) => {
   const { node, tokens, clientOf } = await guardedNode(t, { shop: 'admin db1:read', slow: 'write 1/s' })
   const audited: unknown[] = []

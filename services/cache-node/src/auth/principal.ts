@@ -3,8 +3,8 @@
  * share one. Each command needs one of three permissions, and each permission includes the ones before it:
  *
  *      read       get, list and count keys
- *      write      change, delete, lease, invalidate by tag
- *      admin      clear a cache, or all keys with a prefix
+ *      write      change, delete, lease, invalidate by tag, clear a cache or a prefix
+ *      admin      flush: FLUSHDB, FLUSHALL and SCRIPT FLUSH, which Redis also counts as dangerous commands
  */
 import { type ByteCommand, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { AccessTokenError } from '../net/problems.ts'
@@ -31,7 +31,7 @@ export const unrestricted: Principal = { name: 'unrestricted', scope: 'admin', c
 
 /** An operation to authorize: a command on one key, or on a whole cache. */
 export interface AccessRequest {
-  readonly type: ByteCommand['type'] | 'keys' | 'count' | 'clear' | 'invalidate'
+  readonly type: ByteCommand['type'] | 'keys' | 'count' | 'clear' | 'flush' | 'invalidate'
   readonly cache: string
   /** The program of an operation, which may be a batch of several commands. */
   readonly operation?: Uint8Array | undefined
@@ -49,7 +49,8 @@ const needed: Readonly<Record<AccessRequest['type'], Permission>> = {
   take: 'write',
   lease: 'write',
   invalidate: 'write',
-  clear: 'admin',
+  clear: 'write',
+  flush: 'admin',
 }
 
 /** Returns whether a principal has the permission that a command needs. */

@@ -17,7 +17,7 @@ export interface Command {
    * The operation for which the client needs permission on the cache. If absent, any authenticated client may run the
    * command.
    */
-  readonly access?: ByteCommand['type'] | 'keys' | 'count' | 'clear'
+  readonly access?: ByteCommand['type'] | 'keys' | 'count' | 'flush'
   /** Which arguments are keys: the first one, all of them, or every other one. Default: none. */
   readonly keys?: 'first' | 'all' | 'pairs'
   /** Whether the key is followed by any number of data arguments, as in `HSET`, and not by options, as in `SET`. */

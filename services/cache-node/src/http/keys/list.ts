@@ -94,7 +94,7 @@ const all = Type.Optional(Type.String({ pattern: '^true$', title: 'true' }))
 const deleted = { 204: { description: 'The entries were deleted.' } }
 const clearSchema = {
   operationId: 'clearCache',
-  description: 'Requires the admin permission, and either all=true or a prefix.',
+  description: 'Requires either all=true or a prefix.',
   summary: 'Delete all keys of a cache, or all keys with a prefix',
   params,
   querystring: Type.Object({ prefix, all }, strict),

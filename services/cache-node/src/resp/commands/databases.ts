@@ -53,11 +53,11 @@ export const databaseCommands: readonly RedisCommand[] = [
     summary: 'Counts the keys of the selected cache.',
     run: size,
   },
-  { name: 'flushdb', arity: -1, access: 'clear', summary: 'Clears the selected cache.', run: flush },
+  { name: 'flushdb', arity: -1, access: 'flush', summary: 'Clears the selected cache.', run: flush },
   {
     name: 'flushall',
     arity: -1,
-    access: 'clear',
+    access: 'flush',
     summary: 'Clears the databases 0 to 15, and the selected numbered database.',
     run: flush,
   },

@@ -61,7 +61,7 @@ export class Folds {
       const { name, access, keys, script } = calls.commandAt(index)
       // Do not move an `EXPIRE` in front of a script, which may read or set the TTL of any of its keys.
       if (script !== undefined && expires.size > 0) yield* forgetKeys(calls.callAt(index), expires)
-      if (access === 'clear') expires.clear()
+      if (access === 'flush') expires.clear()
       const isIrrelevant = keys === undefined || (access === 'get' && !ttlReads.has(name))
       if (isIrrelevant || (expires.size === 0 && !expireUnits.has(name))) continue
       const call = calls.callAt(index)

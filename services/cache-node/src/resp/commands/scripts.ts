@@ -29,7 +29,7 @@ export const scriptCommands: readonly RedisCommand[] = [
   withSubcommands({ name: 'script', summary: 'Manages the script cache of the fleet.' }, [
     { name: 'load', arity: 3, access: 'get', summary: 'Caches a script, and returns its SHA-1.', run: load },
     { name: 'exists', arity: -3, access: 'get', summary: 'Returns whether scripts are cached.', run: exists },
-    { name: 'flush', arity: -2, access: 'clear', summary: 'Removes all scripts from all nodes.', run: flush },
+    { name: 'flush', arity: -2, access: 'flush', summary: 'Removes all scripts from all nodes.', run: flush },
   ]),
 ]
 
@@ -179,7 +179,7 @@ function flush(call: Call): Work {
   const { request, client } = call
   const hasMode = request.count === 3 && (request.is(2, 'sync') || request.is(2, 'async'))
   if (request.count > 2 && !hasMode) throw new CommandError('ERR SCRIPT FLUSH only support SYNC|ASYNC option')
-  client.access.check({ type: 'clear', cache: allCaches })
+  client.access.check({ type: 'flush', cache: allCaches })
   client.access.auditClear('(scripts)')
   return new Barrier(() => sharing.flush().then(() => ok))
 }

@@ -24,7 +24,7 @@ export const slowLogCommand: RedisCommand = withSubcommands({ name: 'slowlog', s
     summary: 'Empties the slow log of this node.',
     run: ({ client: { access, backend } }) => {
       access.checkAdmin('reset the slow log')
-      backend.slowLog.reset(({ cache }) => access.allows({ type: 'clear', cache }))
+      backend.slowLog.reset(({ cache }) => access.allows({ type: 'flush', cache }))
       return ok
     },
   },
