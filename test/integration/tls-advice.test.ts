@@ -1,3 +1,4 @@
+import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
@@ -40,6 +41,22 @@ test('the advice asks for the root if the CA file has only the root of another C
     await t.rejects(Ringhold.connect({ nodes: url, tls: { ca }, connectTimeoutMs: patienceMs }), {
       message: /Set `tls.ca` to the root certificate authority/,
     })
+})
+
+test('the SDK says so if the CA has no readable certificate, instead of asking for another CA', async (t) => {
+  const forms = {
+    DER: new X509Certificate(root.cert).raw,
+    'UTF-16': Buffer.from(`\ufeff${root.cert}`, 'utf16le'),
+    'escaped line breaks': root.cert.replaceAll('\n', '\\n'),
+    'spaces for line breaks': root.cert.replaceAll('\n', ' '),
+    indented: root.cert.replace(/^/gm, '  '),
+    'an empty file': Buffer.alloc(0),
+    'an empty string': '',
+    'a private key': key,
+  }
+  const message = /The CA file in `tls.ca` has no readable certificate/
+  for (const [form, ca] of Object.entries(forms))
+    await t.rejects(Ringhold.connect({ nodes: url, tls: { ca }, connectTimeoutMs: patienceMs }), { message }, form)
 })
 
 test('a failed handshake only rejects the call if JavaScript passes no CA as null or false', async (t) => {

@@ -6,6 +6,9 @@ import type { X509Certificate } from 'node:crypto'
 
 type Pem = string | Uint8Array
 
+/** Such a block has its own trust settings, which can make an intermediate CA the end of a chain. */
+const trustedBlock = '-----BEGIN TRUSTED CERTIFICATE-----'
+
 /** Why a CA file can verify no peer. */
 export interface CaProblem {
   readonly reason: 'no-root' | 'root-expired' | 'root-not-yet-valid'
@@ -20,8 +23,7 @@ export interface CaProblem {
  */
 export function checkCaFile(ca: Pem | readonly Pem[], nowMs: number, chain: Pem = ''): CaProblem | undefined {
   const text = [ca].flat().map(textOf).join('\n')
-  // Such a block has its own trust settings, which can make an intermediate CA the end of a chain.
-  if (text.includes('-----BEGIN TRUSTED CERTIFICATE-----')) return undefined
+  if (text.includes(trustedBlock)) return undefined
   const all = certificatesIn(text)
   const related = issuersAmong(all, certificatesIn(textOf(chain)))
   const candidates = related.length > 0 ? related : all
@@ -51,6 +53,13 @@ export function checkCaFile(ca: Pem | readonly Pem[], nowMs: number, chain: Pem 
 /** Returns only the text of `checkCaFile`, for a message. */
 export function caProblemOf(ca: Pem | readonly Pem[], nowMs: number, chain: Pem = ''): string | undefined {
   return checkCaFile(ca, nowMs, chain)?.text
+}
+
+/** Returns the problem of a CA file in which no certificate can be read, and otherwise undefined. */
+export function unreadableCaOf(ca: Pem | readonly Pem[]): string | undefined {
+  const text = [ca].flat().map(textOf).join('\n')
+  if (text.includes(trustedBlock) || certificatesIn(text).length > 0) return undefined
+  return 'has no readable certificate; use PEM in UTF-8, with its line breaks and without indentation'
 }
 
 /** Returns the trusted certificates that have signed a link of the chain, directly or through each other. */

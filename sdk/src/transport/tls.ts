@@ -3,7 +3,7 @@ import { badOption } from '../protocol/bad-option.ts'
 import { tlsFunctionCode } from '../protocol/connection-advice.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { afterAwakeMs, type Runtime } from '../time/timers.ts'
-import { caProblemOf } from './ca-file.ts'
+import { caProblemOf, unreadableCaOf } from './ca-file.ts'
 import type { TlsOptions } from './upgrade.ts'
 
 /** TLS options, or a function that returns the current ones. */
@@ -40,8 +40,9 @@ const unverifiedCode = /SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|^CE
 
 /** Returns the error of a connection. If the CA file explains it, the error gets a note for `tlsAdviceOf`. */
 export function withCaProblem<E extends Error>(error: E, tls: TlsOptions | undefined): E {
-  if (!tls?.ca || !unverifiedCode.test(String((error as NodeJS.ErrnoException).code))) return error
-  const caProblem = caProblemOf(tls.ca, Date.now())
+  const ca = tls?.ca
+  if ((!ca && ca !== '') || !unverifiedCode.test(String((error as NodeJS.ErrnoException).code))) return error
+  const caProblem = caProblemOf(ca, Date.now()) ?? unreadableCaOf(ca)
   return caProblem === undefined ? error : Object.assign(error, { caProblem })
 }
 
