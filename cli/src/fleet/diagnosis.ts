@@ -3,6 +3,7 @@ import { longWaitMs, type NoticeName, noticeNames, operationNotices } from '@rin
 import { messageBytesMax, type Topology } from '@ringhold/sdk/internal/protocol'
 import { bytesText, countText, percentText, plural, secondsText } from '../output/format.ts'
 import { printable } from '../output/terminal.ts'
+import { accessFindings, uncheckedTokens } from './access-findings.ts'
 import { agreementOf } from './agreement.ts'
 import { brokenLinksOf, linkFindings } from './broken-links.ts'
 import { type Finding, type FindingCode, isProblem, notice, problem } from './finding.ts'
@@ -20,14 +21,19 @@ import { survivalOf } from './survival.ts'
 export const transientCodes: ReadonlySet<FindingCode> = new Set([
   'rings-differ',
   'caches-differ',
+  'access-differs',
   'copies-missing',
   'not-ready',
   'unreachable',
   'too-slow',
 ])
 
-/** The notices about requests that were refused or have no effect. `doctor --strict` reports them as problems. */
-const refusalCodes: ReadonlySet<FindingCode> = new Set([
+/**
+ * The notices that `doctor --strict` reports as problems: requests that were refused or have no effect, and nodes that
+ * differ in who may connect, as they do on purpose during a rollout.
+ */
+const strictCodes: ReadonlySet<FindingCode> = new Set([
+  'access-differs',
   'commands-refused',
   'script-limit',
   'oversized-writes',
@@ -70,6 +76,7 @@ export function diagnose(evidence: Evidence): Finding[] {
     ...ownNotices(evidence.health.values()),
     ...clocks(evidence),
     ...differences(evidence),
+    ...accessFindings(evidence.stats),
     ...refusedSettings(evidence),
     ...load(evidence),
     ...memoryWaits(evidence),
@@ -85,7 +92,7 @@ export function diagnose(evidence: Evidence): Finding[] {
   return problemsFirst(findings)
 }
 
-/** Turns refusals and serious risks into problems, for `--strict`. So is a node whose statistics are unknown. */
+/** Turns `strictCodes` and serious risks into problems, for `--strict`. So is a node whose statistics are unknown. */
 export function strictFindings(findings: readonly Finding[], { survey, stats }: Evidence): Finding[] {
   const unread = survey.members
     .filter(({ name, view }) => view !== undefined && !stats.has(name))
@@ -93,9 +100,10 @@ export function strictFindings(findings: readonly Finding[], { survey, stats }: 
   const text = `the statistics of ${unread.join(', ')} could not be read, so refused commands may be missing`
   return problemsFirst([
     ...findings.map(
-      (each): Finding => (refusalCodes.has(each.code) || isSerious(each, stats) ? { ...each, level: 'problem' } : each),
+      (each): Finding => (strictCodes.has(each.code) || isSerious(each, stats) ? { ...each, level: 'problem' } : each),
     ),
     ...(unread.length > 0 ? [problem('unreachable', unread, text, 'Run the check again.')] : []),
+    ...uncheckedTokens(stats),
   ])
 }
 
@@ -120,7 +128,9 @@ function missingMembers({ survey, stats }: Evidence): Finding[] {
     const { name, url, silence } = member
     const status = shownStatus(member)
     if (status === 'unreachable') {
-      const advice = `Other nodes report it as alive. If clients cannot reach ${url}, set RINGHOLD_URL on that node. Otherwise, check whether its process is stalled.`
+      const advice = member.isUnauthorized
+        ? 'Other nodes accept this command, so RINGHOLD_TOKENS differs between nodes. Give all nodes the same file.'
+        : `Other nodes report it as alive. If clients cannot reach ${url}, set RINGHOLD_URL on that node. Otherwise, check whether its process is stalled.`
       return problem('unreachable', [name], `${name} is not responding at ${url}: ${silence}`, advice)
     }
     if (status !== 'dead') return []

@@ -4,10 +4,13 @@ import { performance } from 'node:perf_hooks'
 import type { Member, View } from '@ringhold/sdk/internal/membership'
 import { collectionTypeOf, selfChecks, type Topology } from '@ringhold/sdk/internal/protocol'
 import { hash32, type Ring, tokenCount } from '@ringhold/sdk/ring'
+import type { Authorizer } from './auth/authorizer.ts'
+import type { Principal } from './auth/principal.ts'
 import { leadsTo } from './config/addresses.ts'
 import type { Caches } from './config/caches.ts'
 import type { NodeConfig } from './config/config.ts'
 import { bootId } from './config/machine.ts'
+import { requiresCertificates } from './config/protected-mode.ts'
 import type { Explanation } from './http/admin/explain-route.ts'
 import type { ProcessMetrics } from './http/admin/metrics-route.ts'
 import { listedMax, type NodeStats } from './http/admin/stats-route.ts'
@@ -70,6 +73,13 @@ export interface StatsSource extends StoreSource {
   readonly pubsub: PubSub
   readonly oversizedWrites: OversizedWrites
   readonly operationNotices: NoticeCounts
+}
+
+/** The parts of a node that decide who may connect to it. */
+export interface AccessSource {
+  readonly config: NodeConfig
+  readonly authorizer: Authorizer
+  readonly isExposed: boolean
 }
 
 /** The parts of a node that decide whether it is ready for requests. */
@@ -164,6 +174,26 @@ export function statsOf(node: StatsSource, cache?: string, after?: string): Node
     oversizedWrites: node.oversizedWrites.count,
     ...node.operationNotices.counts,
     ...(node.resp && { refusedCommands: node.resp.refusedCommands }),
+  }
+}
+
+/**
+ * Returns the settings that decide who may connect. The digest would help to guess a weak access token, so it needs the
+ * general admin permission.
+ */
+export function accessOf(node: AccessSource, { scope }: Principal): NonNullable<NodeStats['access']> {
+  const { tls, isInsecure } = node.config
+  const { tokens } = node.authorizer
+  return {
+    isExposed: node.isExposed,
+    servesAnonymous: tokens?.servesAnonymous !== false && !requiresCertificates(node.config),
+    hasTokens: tokens !== undefined,
+    ...(tokens !== undefined && scope === 'admin' && { tokensDigest: tokens.digest }),
+    hasTls: tls !== undefined,
+    hasCa: tls?.ca !== undefined,
+    isTlsMutual: tls?.isMutual === true,
+    isTlsOptional: tls?.isOptional === true,
+    isInsecure,
   }
 }
 

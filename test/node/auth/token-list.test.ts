@@ -101,3 +101,22 @@ test('a comment that starts inside a word is still a comment, and its line is no
   const loaded = new TokenList(lines.join('\n'))
   t.strictSame([loaded.truncatedLines, loaded.passOf('a')?.caches.size], [[2], 0])
 })
+
+test('the digest ignores comments, spacing, order and line ends, and follows every change of what is granted', async (t) => {
+  const words = ['read', 'stock:write', 'vault:none', 'publish=a*', 'subscribe=b', '5/s']
+  const shop = lineOf('shop', 'one', words)
+  const digestOf = (...lines: string[]) => new TokenList(lines.join('\n')).digest
+  const original = digestOf(shop, 'anonymous read')
+  t.equal(digestOf('# The clients.\r', '\tanonymous   READ # for now\r', '', `${shop}\r`, ''), original)
+  t.equal(digestOf(lineOf('shop', 'one', words.toReversed()), 'anonymous read'), original)
+  const changed = [
+    digestOf(shop),
+    digestOf('anonymous read'),
+    digestOf(shop, 'anonymous write'),
+    digestOf(lineOf('shop', 'two', words), 'anonymous read'),
+    digestOf(lineOf('blog', 'one', words), 'anonymous read'),
+    digestOf(shop.replace('a*', 'a'), 'anonymous read'),
+    ...words.map((_, at) => digestOf(lineOf('shop', 'one', words.toSpliced(at, 1)), 'anonymous read')),
+  ]
+  t.equal(new Set([original, ...changed]).size, 1 + changed.length)
+})

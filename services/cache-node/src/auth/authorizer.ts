@@ -100,6 +100,11 @@ export class Authorizer {
     return this.#list?.grantsNothing ? [noAccessNotice, ...notices] : notices
   }
 
+  /** The access tokens in use, or undefined if authentication is off. */
+  get tokens(): Pick<TokenList, 'digest' | 'servesAnonymous'> | undefined {
+    return this.#list
+  }
+
   /** Adds the host name of an advertised URL to the accepted names. */
   allowHostOf(url: string): void {
     this.#names.add(new URL(url).hostname.toLowerCase())

@@ -37,6 +37,7 @@ export class TokenList {
   readonly #hashedTokens: readonly HashedToken[]
   /** The principals, by the text of their line in the file. */
   readonly #principals = new Map<string, Principal>()
+  #digest: string | undefined
   /** The principal for clients without an access token. If undefined, they are refused. */
   readonly anonymous: Principal | undefined
   /** The numbers of the lines whose comment starts inside a word, as in `publish=a#b`. They may have lost permissions. */
@@ -75,10 +76,22 @@ export class TokenList {
 
   /** Whether the file gives no client any permission, for example because it is empty or has only comments. */
   get grantsNothing(): boolean {
-    return [...this.#principals.values()].every(
-      ({ scope, caches, channels }) =>
-        channels === undefined && [scope, ...caches.values()].every((one) => one === 'none'),
-    )
+    return ![...this.#principals.values()].some(hasPermission)
+  }
+
+  /** Whether a client without an access token has any permission. */
+  get servesAnonymous(): boolean {
+    return this.anonymous !== undefined && hasPermission(this.anonymous)
+  }
+
+  /** A digest that is equal for files that grant the same, whatever their comments, spacing, order and line ends. */
+  get digest(): string {
+    if (this.#digest === undefined) {
+      const lines = this.#hashedTokens.map(({ hash, principal }) => `${hash.toString('hex')} ${textOf(principal)}`)
+      if (this.anonymous !== undefined) lines.push(textOf(this.anonymous))
+      this.#digest = hashOf(lines.sort().join('\n')).toString('hex', 0, 8)
+    }
+    return this.#digest
   }
 
   /** Returns whether a principal from an earlier version of the file is still listed, with its line unchanged. */
@@ -146,6 +159,16 @@ function checkConsistent(words: readonly string[]): void {
       throw badConfig(`"${word}" would cancel "${before.word}"; give only one of them`)
     earlier.set(subject, { word, value })
   }
+}
+
+function hasPermission({ scope, caches, channels }: Principal): boolean {
+  return channels !== undefined || [scope, ...caches.values()].some((one) => one !== 'none')
+}
+
+/** Returns a principal's name and permissions, in a form that does not depend on the order of its words. */
+function textOf({ name, scope, caches, channels = [], perSecond }: Principal): string {
+  const grants = [...caches, ...channels].map((grant) => JSON.stringify(grant))
+  return JSON.stringify([name, scope, perSecond, grants.sort()])
 }
 
 function hashOf(token: string): Buffer {

@@ -14,9 +14,14 @@ const tokensCure =
   'that file in RINGHOLD_TOKENS. To admit every client, as a running fleet must until its clients have access tokens, ' +
   "create the file with `echo 'anonymous admin' >> tokens`."
 
+/** Returns whether a node refuses every client that has no certificate. */
+export function requiresCertificates({ tls }: Pick<AccessConfig, 'tls'>): boolean {
+  return tls?.isMutual === true && !tls.isOptional
+}
+
 /** Returns whether a node checks its clients against an access token file, or requires their certificates. */
-export function authenticatesClients({ tokens, tls }: Pick<AccessConfig, 'tokens' | 'tls'>): boolean {
-  return tokens !== undefined || (tls !== undefined && tls.isMutual && !tls.isOptional)
+export function authenticatesClients(config: Pick<AccessConfig, 'tokens' | 'tls'>): boolean {
+  return config.tokens !== undefined || requiresCertificates(config)
 }
 
 /** Returns the error that stops a node if it listens beyond loopback, or undefined if it may listen anywhere. */
