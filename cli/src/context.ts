@@ -2,13 +2,14 @@
 import { unquoted, unquotedEnvironment } from '@ringhold/cache-node/internal/settings'
 import type { TlsOptions } from '@ringhold/sdk'
 import { parseAddressMap, RingholdError } from '@ringhold/sdk/internal/protocol'
+import { isHttpsOnly, refusePlaintext } from '@ringhold/sdk/internal/transport'
 import type { Command } from 'commander'
 import { type ExitCode, errorCodeOf, exitCodes } from './exit-code.ts'
 import { addressNotes } from './fleet/address-notes.ts'
 import { useTls } from './fleet/http-client.ts'
 import { fetchTopology, type RequestOptions } from './fleet/node-api.ts'
 import { findSeeds, parseSeeds } from './fleet/seeds.ts'
-import { type TlsFiles, TlsReader, tlsFilesOf } from './fleet/tls.ts'
+import { requiresTls, type TlsFiles, TlsReader, tlsFilesOf } from './fleet/tls.ts'
 import { StateFolder } from './local-fleet/state-folder.ts'
 import { present, type Report, type Terminal } from './output/report.ts'
 import { type Painter, painterFor } from './output/terminal.ts'
@@ -66,7 +67,7 @@ export class Context {
 
   get seeds(): string[] {
     const { nodes, seeds } = this.#options
-    const given = nodes === undefined ? findSeeds(seeds, this.env) : parseSeeds(nodes, '--nodes')
+    const given = nodes === undefined ? findSeeds(seeds, this.env) : parseSeeds(nodes, '--nodes', this.env)
     return given.map((url) => (this.#strayPaths.has(url) ? new URL(url).origin : url))
   }
 
@@ -118,7 +119,7 @@ export class Context {
 
   /**
    * Timeout, access token and address map for requests to nodes. Flags take precedence over environment variables.
-   * Throws RINGHOLD_BAD_OPTION if the address map is invalid.
+   * Throws RINGHOLD_BAD_OPTION if the seeds or the address map are invalid.
    */
   get requestOptions(): RequestOptions {
     const [map, source] =
@@ -126,10 +127,17 @@ export class Context {
         ? [this.env.RINGHOLD_ADDRESS_MAP, 'RINGHOLD_ADDRESS_MAP']
         : [this.#options.addressMap, '--address-map']
     const addressMap = map ? parseAddressMap(unquoted(map), source) : undefined
+    if (map && requiresTls(this.env)) refusePlaintext([unquoted(map)], source, 'variables')
     const onSurvey: RequestOptions['onSurvey'] = (survey) => {
       this.addressNotes = addressNotes(survey)
     }
-    return { timeoutMs: this.requestTimeoutMs, token: this.token, addressMap, onSurvey }
+    return {
+      timeoutMs: this.requestTimeoutMs,
+      token: this.token,
+      addressMap,
+      isHttpsOnly: isHttpsOnly(this.seeds),
+      onSurvey,
+    }
   }
 
   /** The access token from `--token` or RINGHOLD_TOKEN. Throws RINGHOLD_BAD_OPTION if it cannot be sent in a header. */

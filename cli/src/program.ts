@@ -203,6 +203,7 @@ Environment:
   RINGHOLD_TLS_CA       PEM file of the root certificate authority (CA) of the nodes' certificates
   RINGHOLD_TLS_CERT     PEM file of the client certificate, for mutual TLS
   RINGHOLD_TLS_KEY      PEM file of the client certificate's private key
+  RINGHOLD_TLS_OPTIONAL set to 1 to allow http:// addresses although the variables above are set
   RINGHOLD_STATE_DIR    state directory of the local fleet (default: ringhold-<uid> in the temporary directory,
                         or ringhold-<user name> there on Windows)
   NO_COLOR              disables colours, which are also off when the output is not a terminal

@@ -17,7 +17,7 @@ import { storedKeyOf } from './commands.ts'
 import { Engine } from './engine.ts'
 import { type EnvOptions, optionsFrom } from './environment.ts'
 import type { ClientStatus, RingholdEvents } from './events.ts'
-import { plaintextWarningOf, type RingholdOptions, settingsOf } from './options.ts'
+import { type RingholdOptions, settingsOf } from './options.ts'
 import type { Topology } from './protocol/index.ts'
 import { grantAdapterAccess } from './pubsub/adapter-access.ts'
 import type { PublishOptions } from './pubsub/arguments.ts'
@@ -52,8 +52,6 @@ export class Ringhold extends CacheClass {
     this.#engine = engine
     this.#state = state
     grantAdapterAccess(this, state.pubsub)
-    const warning = plaintextWarningOf(settings)
-    if (warning !== undefined) engine.events.warn('RINGHOLD_PLAINTEXT', warning)
   }
 
   /**

@@ -555,19 +555,6 @@ export class Engine implements CallParts {
     this.events.warn(error.code, error.message)
   }
 
-  /** Warns if a client that has an https seed is about to use an http address that the user has not chosen. */
-  #warnOfPlaintext(): void {
-    const { seeds, routing } = this.settings
-    if (routing === 'forwarded' || !seeds.some((seed) => seed.startsWith('https:'))) return
-    const url = [...this.fleet.urls.values()].find((each) => each.startsWith('http:') && !this.fleet.isConfigured(each))
-    if (url === undefined) return
-    this.events.warn(
-      'RINGHOLD_PLAINTEXT',
-      `The client is configured with https, but a node advertises ${url}, so values and any access token will go there ` +
-        "in plaintext. Give the nodes TLS and an https RINGHOLD_URL, or set `routing: 'forwarded'`.",
-    )
-  }
-
   #warnOfNearCacheOff(url: string, refusal: Error): void {
     // The warning about forwarded routing has already said that near caches are off.
     if (!this.near.isInUse || this.events.hasWarned('RINGHOLD_FORWARDED')) return
@@ -582,7 +569,6 @@ export class Engine implements CallParts {
   /** Names the fleet in all further requests. If the client has left another fleet, discards what came from that one. */
   #onIdentity({ id, topology }: FleetIdentity, before: FleetIdentity | undefined): void {
     this.#credentials.fleetHeaders = fleetHeadersOf(id)
-    this.#warnOfPlaintext()
     if (before === undefined) return
     const membersOf = ({ members }: Topology) => members.map(({ name }) => name).join(', ')
     const detail = `the client has left the fleet of ${membersOf(before.topology)} for the fleet of ${membersOf(topology)}, which has another ID`

@@ -1,8 +1,9 @@
 /** Reads a client's options from the environment variables that the `ringhold` command reads. */
 import type { RingholdOptions } from './options.ts'
-import { parseAddressMap, unquoted, withoutCredentials } from './protocol/addresses.ts'
+import { booleanOf, parseAddressMap, unquoted, withoutCredentials } from './protocol/addresses.ts'
 import { badOption } from './protocol/bad-option.ts'
 import { bearerTokenOf } from './transport/credentials.ts'
+import { refusePlaintext, tlsOriginOption } from './transport/plaintext.ts'
 import type { Tls } from './transport/tls.ts'
 import { renewedTls, type TlsContents } from './transport/tls-files.ts'
 
@@ -21,13 +22,16 @@ export function optionsFrom(env: Environment, options: EnvOptions): RingholdOpti
   const nodes = options.nodes ?? read('RINGHOLD_NODES')
   if (nodes === undefined)
     throw badOption('RINGHOLD_NODES is not set; set it to the addresses of a few nodes, such as http://127.0.0.1:7001')
-  return {
-    ...options,
-    nodes,
-    token: options.token ?? tokenOf(read('RINGHOLD_TOKEN')),
-    addressMap: options.addressMap ?? addressMapOf(read('RINGHOLD_ADDRESS_MAP')),
-    tls: options.tls ?? tlsOf(read('RINGHOLD_TLS_CA'), read('RINGHOLD_TLS_CERT'), read('RINGHOLD_TLS_KEY')),
-  }
+  const token = options.token ?? tokenOf(read('RINGHOLD_TOKEN'))
+  const template = options.addressMap ? undefined : read('RINGHOLD_ADDRESS_MAP')
+  const addressMap = options.addressMap ?? addressMapOf(template)
+  const ofVariables = options.tls
+    ? undefined
+    : tlsOf(read('RINGHOLD_TLS_CA'), read('RINGHOLD_TLS_CERT'), read('RINGHOLD_TLS_KEY'))
+  const tls = options.tls ?? ofVariables
+  const origin = ofVariables && (booleanOf(read('RINGHOLD_TLS_OPTIONAL')) ? 'optional' : 'variables')
+  if (tls && template) refusePlaintext([template], 'RINGHOLD_ADDRESS_MAP', origin ?? 'option')
+  return { ...options, nodes, token, addressMap, tls, ...(origin && { [tlsOriginOption]: origin }) }
 }
 
 function tokenOf(text: string | undefined): string | undefined {

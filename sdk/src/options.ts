@@ -13,6 +13,7 @@ import { checkTtlMs, defaultLimits, uncountedOption } from './protocol/index.ts'
 import { type AddressMap, baseUrlOf } from './transport/address.ts'
 import type { TransportName } from './transport/connection.ts'
 import { bearerTokenOf, type Token } from './transport/credentials.ts'
+import { refusePlaintext, type TlsOrigin, tlsOriginOption } from './transport/plaintext.ts'
 import { type Tls, tlsOf } from './transport/tls.ts'
 
 export interface RingholdOptions {
@@ -20,7 +21,7 @@ export interface RingholdOptions {
    * The addresses of the seed nodes, such as `['http://127.0.0.1:7001']`, or one string that separates them with commas
    * or spaces. `host:port` without a scheme means https if `tls` is set, and http otherwise. An address may end in a
    * proxy's path prefix. The client discovers the other nodes from the seeds, and can always fall back to them. Three
-   * are enough for any fleet.
+   * are enough for any fleet. If all are https URLs, the client never uses http.
    */
   readonly nodes: string | readonly string[]
   /** The name of the cache that the client's own methods use. Default: 'default'. */
@@ -65,8 +66,8 @@ export interface RingholdOptions {
   /**
    * Options of `tls.connect` for nodes with https URLs: `ca` for a private certificate authority, and `cert` and `key`
    * for mutual TLS. They take the PEM text, not a path. A function that returns them is called for each new
-   * connection, and must finish within `connectTimeoutMs`. The option has no effect on http URLs, and the client warns
-   * if a seed has one. Default: the CAs that Node.js trusts.
+   * connection, and must finish within `connectTimeoutMs`. With this option, an http URL in `nodes` or `addressMap`
+   * throws. Default: the CAs that Node.js trusts.
    */
   readonly tls?: Tls | undefined
   /**
@@ -227,10 +228,13 @@ export function settingsOf(options: RingholdOptions): Settings {
   if (clientName !== undefined && (typeof clientName !== 'string' || !/^[!-~]{1,255}$/.test(clientName)))
     throw badOption("`clientName` must have 1 to 255 ASCII characters and no spaces, such as 'checkout'")
   const tls = tlsOf(options.tls)
+  const token = tokenOf(options.token)
+  const seeds = seedsOf(options.nodes, tls === undefined ? 'http' : 'https')
+  if (tls !== undefined) checkEncrypted(options, seeds, addressMap)
   return {
-    token: tokenOf(options.token),
+    token,
     tls,
-    seeds: seedsOf(options.nodes, tls === undefined ? 'http' : 'https'),
+    seeds,
     cache: options.cache ?? 'default',
     ...(uncountedOption in options && { isUncounted: true }),
     addressMap,
@@ -257,14 +261,13 @@ export function settingsOf(options: RingholdOptions): Settings {
   }
 }
 
-/** Returns a warning if `tls` is set but has no effect on some configured addresses, because they are http URLs. */
-export function plaintextWarningOf({ tls, seeds, addressMap }: Settings): string | undefined {
-  if (tls === undefined) return undefined
+/** Throws if `tls` would have no effect on a configured address, because that is an http URL. */
+function checkEncrypted(options: RingholdOptions, seeds: readonly string[], addressMap: AddressMap): void {
+  const { [tlsOriginOption]: origin = 'option' } = options as { [tlsOriginOption]?: TlsOrigin }
   const mapped = typeof addressMap === 'function' ? [] : Object.values(addressMap)
-  const urls = [...seeds, ...mapped.flatMap((url) => (url === undefined ? [] : baseUrlOf(url, 'addressMap')))]
-  const plaintext = [...new Set(urls.filter((url) => url.startsWith('http:')))]
-  if (plaintext.length === 0) return undefined
-  return `TLS is configured, but the client connects to ${plaintext.join(', ')} in plaintext. Use https:// in these addresses.`
+  const mappedUrls = mapped.flatMap((url) => (url === undefined ? [] : baseUrlOf(url, 'addressMap')))
+  refusePlaintext(seeds, origin === 'option' ? '`nodes`' : 'RINGHOLD_NODES or `nodes`', origin)
+  refusePlaintext(mappedUrls, '`addressMap`', origin)
 }
 
 function seedsOf(nodes: unknown, scheme: 'http' | 'https'): string[] {

@@ -20,7 +20,10 @@ export async function readmeExample(t: Test, url: string, token?: string) {
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   const file = join(folder, 'example.mjs')
   await build({
-    stdin: { contents: code.replace(printedUrl, url).replace('nodes:', `token: ${JSON.stringify(token)}, nodes:`), resolveDir: root },
+    stdin: {
+      contents: code.replace(printedUrl, url).replace('nodes:', `token: ${JSON.stringify(token)}, nodes:`),
+      resolveDir: root,
+    },
     outfile: file,
     bundle: true,
     platform: 'node',

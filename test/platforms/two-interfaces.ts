@@ -26,7 +26,11 @@ const bridge = new Bridge(addressesOf(9))
 const machines = await Promise.all([1, 2].map((number) => bridge.add(`replica-${number}`, addressesOf(number))))
 bridge.publish(machines.map(({ addresses: [address = ''] }) => [address, 'cache.internal']))
 await cli('certs /run/tls cache.internal')
-const shared = { RINGHOLD_SEEDS: 'cache.internal:7101', RINGHOLD_SECRET: 'a-secret-of-enough-characters', RINGHOLD_TOKENS: openTokensFile }
+const shared = {
+  RINGHOLD_SEEDS: 'cache.internal:7101',
+  RINGHOLD_SECRET: 'a-secret-of-enough-characters',
+  RINGHOLD_TOKENS: openTokensFile,
+}
 for (const machine of machines) machine.start(['node', 'services/cache-node/dist/main.js'], { ...shared, ...variables })
 process.stdout.write(JSON.stringify(await reportOn(machines[0] as Machine)), () => process.exit(0))
 

@@ -148,16 +148,14 @@ test('an invalid option is rejected immediately, and the error names it', async 
   await t.rejects(Ringhold.connect({ nodes: [] }), { code: 'RINGHOLD_BAD_OPTION' })
 })
 
-test('a client warns if `tls` is set and a configured address is an http URL', async (t) => {
-  const warnings = t.capture(process, 'emitWarning')
-  const table: [options: ConstructorParameters<typeof Ringhold>[0], warned: string | undefined][] = [
-    [{ nodes: ['https://a:1', 'http://b:1'], tls: {} }, 'http://b:1'],
-    [{ nodes: 'https://a:1', tls: {}, addressMap: { n1: 'http://c:1' } }, 'http://c:1'],
-    [{ nodes: 'a:1', tls: {} }, undefined],
-    [{ nodes: 'http://a:1' }, undefined],
+test('`tls` together with a configured http address is refused', async (t) => {
+  const table: [options: ConstructorParameters<typeof Ringhold>[0], message: RegExp][] = [
+    [{ nodes: ['https://a:1', 'http://b:1'], tls: {} }, /`tls` is set, but `nodes` has the address http:\/\/b:1,/],
+    [{ nodes: 'HTTP://b:1', tls: () => ({}) }, /`nodes` has the address http:\/\/b:1,/],
+    [{ nodes: 'https://a:1', tls: {}, addressMap: { n1: 'http://c:1' } }, /`addressMap` has the address http:\/\/c:1,/],
   ]
-  for (const [options, warned] of table) {
-    await new Ringhold(options).destroy()
-    t.equal(/connects to (.*) in plaintext/.exec(String(warnings.args()[0]?.[0]))?.[1], warned)
-  }
+  for (const [options, message] of table)
+    t.throws(() => new Ringhold(options), { code: 'RINGHOLD_BAD_OPTION', message })
+  for (const options of [{ nodes: 'a:1', tls: {} }, { nodes: ['https://a:1', 'http://b:1'] }])
+    await t.resolves(new Ringhold(options).destroy())
 })

@@ -170,8 +170,8 @@ async function restoreData(data: DataFile, fleet: FleetAccess, signal: AbortSign
 /**
  * Returns the settings for reaching the local fleet. They ignore seeds and address maps, which describe other fleets.
  */
-function accessTo({ nodes }: LocalFleet, { requestOptions, tls }: Context): FleetAccess {
-  return { seeds: nodes.map(({ url }) => url), requestOptions: { ...requestOptions, addressMap: undefined }, tls }
+function accessTo({ nodes }: LocalFleet, { requestTimeoutMs, token, tls }: Context): FleetAccess {
+  return { seeds: nodes.map(({ url }) => url), requestOptions: { timeoutMs: requestTimeoutMs, token }, tls }
 }
 
 type UpEvent =

@@ -18,7 +18,7 @@ import {
 } from '../fleet/node-api.ts'
 import { type Rates, ratesOf, sumOf } from '../fleet/rates.ts'
 import { type Survey, surveyFleet } from '../fleet/survey.ts'
-import type { AddressMap, Target } from '../fleet/target.ts'
+import type { Addressing, Target } from '../fleet/target.ts'
 import { EvictionWatch } from './eviction-watch.ts'
 import { type LocalNode, type Loss, lossOf } from './fleet-loss.ts'
 import { type FleetSnapshot, metricsOf, type NodeMetrics, snapshotOf } from './fleet-snapshot.ts'
@@ -54,7 +54,7 @@ const restPerWork = 1
 /** Rates are averaged over this window, because rates over a single second fluctuate too much. */
 const ratesOverMs = 4_500
 
-export interface FeedOptions extends Pick<RequestOptions, 'token' | 'addressMap'> {
+export interface FeedOptions extends Addressing, Pick<RequestOptions, 'token'> {
   /** Returns the URLs of the nodes from which the rest of the fleet is discovered. */
   readonly seeds: () => readonly string[]
   /** Forwards a request to the local fleet's supervisor. Undefined if the fleet is not local. */
@@ -97,7 +97,7 @@ interface Reading {
 
 export class FleetFeed {
   readonly #seeds: () => readonly string[]
-  readonly #addressMap: AddressMap | undefined
+  readonly #addressing: Addressing
   readonly #askSupervisor: FeedOptions['askSupervisor']
   readonly #samples: Sample[] = []
   readonly #follower = new FleetFollower()
@@ -116,10 +116,10 @@ export class FleetFeed {
   #isWorking = false
   #isClosed = false
 
-  constructor({ seeds, token, addressMap, askSupervisor }: FeedOptions) {
+  constructor({ seeds, token, addressMap, isHttpsOnly, askSupervisor }: FeedOptions) {
     this.#seeds = seeds
     this.#token = token
-    this.#addressMap = addressMap
+    this.#addressing = { addressMap, isHttpsOnly }
     this.#askSupervisor = askSupervisor
     // Delay the first poll, so that it does not take CPU from nodes that are still starting.
     this.#schedule(sampleMs)
@@ -182,7 +182,7 @@ export class FleetFeed {
   }
 
   get #requestOptions(): RequestOptions {
-    return { timeoutMs: answerMsMax, token: this.#token, addressMap: this.#addressMap }
+    return { timeoutMs: answerMsMax, token: this.#token, ...this.#addressing }
   }
 
   /** Returns the processes of a local fleet. While its supervisor is slow, it returns the previous ones. */

@@ -5,7 +5,13 @@
  */
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { clientTlsOf, credentialAsPathIn, decodeText, type PemFile } from '@ringhold/cache-node/internal/settings'
+import {
+  booleanOf,
+  clientTlsOf,
+  credentialAsPathIn,
+  decodeText,
+  type PemFile,
+} from '@ringhold/cache-node/internal/settings'
 import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { renewedTls, type TlsContents } from '@ringhold/sdk/internal/transport'
 
@@ -22,6 +28,12 @@ export function tlsFilesOf(env: NodeJS.ProcessEnv): TlsFiles | undefined {
   if (!RINGHOLD_TLS_CA) return undefined
   checkPaths({ RINGHOLD_TLS_CA })
   return { ca: resolve(RINGHOLD_TLS_CA), own: ownFilesOf(env) }
+}
+
+/** Returns whether the environment has TLS files for a client, and does not allow plaintext beside them. */
+export function requiresTls(env: NodeJS.ProcessEnv): boolean {
+  const hasFiles = env.RINGHOLD_TLS_CA || (env.RINGHOLD_TLS_CERT && env.RINGHOLD_TLS_KEY)
+  return Boolean(hasFiles) && !booleanOf(env.RINGHOLD_TLS_OPTIONAL)
 }
 
 /** Throws RINGHOLD_BAD_OPTION if a variable holds a credential in place of its path. */

@@ -1,6 +1,7 @@
 /** Provides an SDK client for the duration of a command. */
 import type { Cache, Ringhold } from '@ringhold/sdk'
 import { highestLimits, uncountedOption } from '@ringhold/sdk/internal/protocol'
+import { tlsOriginOption } from '@ringhold/sdk/internal/transport'
 import type { Context } from '../context.ts'
 
 /** The settings that a client needs to reach a fleet. */
@@ -41,6 +42,8 @@ export async function withClient<T>(
   const client = await Ringhold.connect({
     ...options,
     ...(isUncounted && { [uncountedOption]: true }),
+    // The context has checked the addresses that the user gave, and those of a local fleet may be http URLs.
+    ...{ [tlsOriginOption]: 'optional' },
     nodes: context.seeds,
     timeoutMs,
     connectTimeoutMs: timeoutMs,

@@ -1,4 +1,4 @@
-/** Reads the addresses that users give to the client, the CLI and the node, and quotes them safely. */
+/** Reads the addresses and settings that users give to the client, the CLI and the node, and quotes them safely. */
 import { badOption } from './bad-option.ts'
 
 /**
@@ -47,4 +47,10 @@ export function unquoted(text: string): string {
     .trim()
     .replace(/^(["'])(.*)\1$/s, '$2')
     .trim()
+}
+
+/** Parses 1, true, yes and on, or 0, false, no and off, in any letter case. Returns undefined for any other text. */
+export function booleanOf(text = ''): boolean | undefined {
+  if (/^(1|true|yes|on)$/i.test(text)) return true
+  return /^(0|false|no|off)$/i.test(text) ? false : undefined
 }

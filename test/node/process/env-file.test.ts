@@ -23,7 +23,13 @@ test('the check passes an ordinary file, and fails for a line that systemd drops
   }
   t.match(check('# The size.\nRINGHOLD_MEMORY=64MiB\n\n  RINGHOLD_ZONE="a b"\r\nRINGHOLD_SEEDS=\n'), { status: 0 })
   t.match(check('RINGHOLD_MEMORY=much\n'), { status: 2, stderr: /RINGHOLD_MEMORY=much is not a size/ })
-  const lost = ['export RINGHOLD_ZONE=a', 'RINGHOLD_ZONE a', '"RINGHOLD_ZONE=a"', '\ufeffRINGHOLD_ZONE=a', '# A path: \\']
+  const lost = [
+    'export RINGHOLD_ZONE=a',
+    'RINGHOLD_ZONE a',
+    '"RINGHOLD_ZONE=a"',
+    '\ufeffRINGHOLD_ZONE=a',
+    '# A path: \\',
+  ]
   for (const line of lost) {
     const { status, stdout } = check(`RINGHOLD_MEMORY=64MiB\n${line}\nRINGHOLD_COPIES=3\n`)
     t.strictSame([status, stdout], [1, `2:${line}\n`])

@@ -2,7 +2,7 @@ import { Cache } from '#sdk/cache.js'
 import { lateInvalidationsMax } from '#sdk/call/late-invalidations.js'
 import { clientStateOf } from '#sdk/client-state.js'
 import { Engine } from '#sdk/engine.js'
-import { type RingholdOptions, settingsOf } from '#sdk/options.js'
+import { settingsOf } from '#sdk/options.js'
 import { RingholdError } from '#sdk/protocol/index.js'
 import type { Connection } from '#sdk/transport/connection.js'
 import { test } from '#tap'
@@ -67,20 +67,6 @@ test('a fleet is not away while it refuses the access token, or answers on an op
   state.error = new RingholdError('RINGHOLD_UNAUTHORIZED')
   await wait()
   t.equal(engine.status, 'ready')
-})
-
-test('a client warns before it goes from an https address to an advertised http one', async (t) => {
-  const warningsWith = async (options: Partial<RingholdOptions>) => {
-    const time = new VirtualTime()
-    const host = { runtime: time.runtimeOf(seededRandom(1)), openConnection: () => new ScriptedNode(time) }
-    const engine = new Engine(settingsOf({ nodes: 'https://127.0.0.1:2', ...options }), host)
-    const warnings = t.capture(engine.events, 'warn')
-    await time.until(engine.connect())
-    return warnings().map(({ args }) => args[0])
-  }
-  t.strictSame(await warningsWith({}), ['RINGHOLD_PLAINTEXT'])
-  t.strictSame(await warningsWith({ routing: 'forwarded' }), [])
-  t.strictSame(await warningsWith({ addressMap: () => 'http://127.0.0.1:3' }), [])
 })
 
 test('ten times more invalidations than the queue holds are reported, and displace no delete', async (t) => {

@@ -40,7 +40,10 @@ export const variables = Type.Object({
     default: 'ringhold',
     description: 'Fleet (cluster) name. Nodes with a different fleet name cannot join',
   }),
-  RINGHOLD_HOST: Type.String({ default: '127.0.0.1', description: 'Address to listen on. Beyond loopback, the node needs a secret, and access tokens or mutual TLS' }),
+  RINGHOLD_HOST: Type.String({
+    default: '127.0.0.1',
+    description: 'Address to listen on. Beyond loopback, the node needs a secret, and access tokens or mutual TLS',
+  }),
   RINGHOLD_PORT: Type.Integer({ ...port, default: 7001, description: 'Port for clients; 0 picks a free port' }),
   RINGHOLD_PEER_PORT: Type.Integer({
     ...port,

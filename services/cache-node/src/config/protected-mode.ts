@@ -7,8 +7,7 @@ import type { NodeConfig } from './config.ts'
 
 type AccessConfig = Pick<NodeConfig, 'host' | 'secrets' | 'secretFile' | 'isInsecure' | 'tokens' | 'tls'>
 
-const secretCure =
-  'Run `openssl rand -hex 32 > secret` once, and give every node that file in RINGHOLD_SECRET_FILE.'
+const secretCure = 'Run `openssl rand -hex 32 > secret` once, and give every node that file in RINGHOLD_SECRET_FILE.'
 const tokensCure =
   'Run `ringhold token app write --file tokens`, which prints an access token for your clients, and give every node ' +
   'that file in RINGHOLD_TOKENS. To admit every client, as a running fleet must until its clients have access tokens, ' +

@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs'
 import { unquoted } from '@ringhold/sdk/internal/protocol'
 
-export { unquoted, withoutCredentials } from '@ringhold/sdk/internal/protocol'
+export { booleanOf, unquoted, withoutCredentials } from '@ringhold/sdk/internal/protocol'
 
 /** The values of RINGHOLD_HOST that stand for all of the machine's addresses. */
 export const wildcards: ReadonlySet<string> = new Set(['0.0.0.0', '::', '*'])
@@ -54,12 +54,6 @@ export function secretWarnings({ RINGHOLD_SECRET: secret = '' }: NodeJS.ProcessE
 export function listOf(text: string): string[] {
   const items = text.split(/,|\s(?!\s*\d+(?:[\s,]|$))/)
   return items.map((item) => item.trim().replace(/^["']|["']$/g, '')).filter((item) => item !== '')
-}
-
-/** Parses 1, true, yes and on, or 0, false, no and off, in any letter case. Returns undefined for any other text. */
-export function booleanOf(text = ''): boolean | undefined {
-  if (/^(1|true|yes|on)$/i.test(text)) return true
-  return /^(0|false|no|off)$/i.test(text) ? false : undefined
 }
 
 /** Returns whether a value of RINGHOLD_MEMORY asks for the size that fits the container. */
