@@ -16,6 +16,10 @@ test('a stopping node gets the longest time that its platform allows', async (t)
   t.strictSame([container.StopTimeout, fly.kill_timeout], [120, 300])
 })
 
+test('a machine on Fly.io keeps restarting after a failed start, because a deployment skips a stopped one', async (t) => {
+  t.strictSame(fly.restart, [{ policy: 'always' }])
+})
+
 test('the memory of a node fits its container or machine', async (t) => {
   t.strictSame([variables.RINGHOLD_MEMORY, container.Memory], ['auto', task.Memory])
   t.ok(containerBytesFor(bytesOf(fly.env.RINGHOLD_MEMORY) as number) < (bytesOf(fly.vm[0].memory) as number))
