@@ -88,7 +88,9 @@ test('input that is ignored or probably misread gets a warning, and keeps its ex
     t.match(await called(command.split(' '), env), { code: 0, stderr: warning }, command)
   t.match(await called(['clear', '--prefix', 'user:*'], env), { code: 2, stderr: /leave out the "\*"/ })
   const unusable = { ...env, RINGHOLD_TLS_CERT: 'absent.pem', RINGHOLD_TLS_KEY: 'absent.pem' }
-  t.match(await called(['keys'], unusable), { code: 0, stdout: /^user:1\n$/, stderr: /certificate is ignored/ })
+  t.match(await called(['keys'], unusable), { code: 2, stderr: /is not encrypted/ })
+  const optional = { ...unusable, RINGHOLD_TLS_OPTIONAL: '1' }
+  t.match(await called(['keys'], optional), { code: 0, stdout: /^user:1\n$/, stderr: /certificate is ignored/ })
 
   const dump = [
     '{"key":"a","text":"x","base64":null,"contentType":null,"tags":null,"ttlMs":null,"expiresAt":null}',

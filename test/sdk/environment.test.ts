@@ -14,7 +14,7 @@ test('the variables of the CLI become options, unless those are given', async (t
   const folder = stateFolder(t)
   for (const name of ['ca', 'cert', 'key']) writeFileSync(join(folder, name), `the ${name}`)
   const env = {
-    RINGHOLD_NODES: '"a:1, http://b:2/cache"',
+    RINGHOLD_NODES: '"a:1, https://b:2/cache"',
     RINGHOLD_TOKEN: ` '${secret}'\n`,
     RINGHOLD_ADDRESS_MAP: 'https://proxy/{name}/',
     RINGHOLD_TLS_CA: join(folder, 'ca'),
@@ -22,7 +22,7 @@ test('the variables of the CLI become options, unless those are given', async (t
     RINGHOLD_TLS_KEY: join(folder, 'key'),
   }
   const { seeds, token, tls, addressMap, failOpen } = settingsOf(optionsFrom(env, { failOpen: true, token: undefined }))
-  t.strictSame([seeds, token, failOpen], [['https://a:1', 'http://b:2/cache'], secret, true])
+  t.strictSame([seeds, token, failOpen], [['https://a:1', 'https://b:2/cache'], secret, true])
   const files = (tls as () => object)()
   t.strictSame(Object.entries(files).map(String), ['ca,the ca', 'cert,the cert', 'key,the key'])
   t.equal(typeof addressMap === 'function' && addressMap({ name: 'n1', url: '' }), 'https://proxy/n1')

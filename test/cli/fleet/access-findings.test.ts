@@ -29,7 +29,9 @@ function fleetOf(a: AccessStats, b: AccessStats, c: AccessStats | undefined): Ev
     const [url, view] = [`http://${name}.test`, topologyOf(name, { a: 'alive', b: 'alive', c: 'alive' })]
     return { name, url, target: { url }, status: 'alive' as const, view, silence: undefined }
   })
-  const stats = new Map(nodes.map(([name, access]) => [name, statsWith({ caches: {}, access })]))
+  const stats = new Map(
+    nodes.map(([name, access]) => [name, statsWith({ caches: {}, bytes: 1, memoryBytesMax: 100, access })]),
+  )
   return { survey: surveyOf(members), stats, health: new Map() }
 }
 
