@@ -8,6 +8,7 @@ import { isOnRing, type Topology } from '#sdk/protocol/index.js'
 import { freePorts } from '#support/free-ports.js'
 import { patienceMs, until } from '#support/until.js'
 import { type Test, test } from '#tap'
+import { statusWithoutSecret } from '../node/peers/without-secret.ts'
 import { addressOf, Compose, docker, ports, redisReplies, requireFreePorts, respPorts, services } from './compose.ts'
 import { stretched } from './machine-load.ts'
 import { readmeExample } from './readme-example.ts'
@@ -97,11 +98,7 @@ test('five containers form one fleet', async (t) => {
   })
 
   await t.test('a peer without the secret is refused', async (t) => {
-    const seed = ['INSECURE=1', 'SEEDS=node-1:7101'].map((setting) => `--env=RINGHOLD_${setting}`)
-    const id = await docker('run', '--detach', `--network=${compose.network}`, ...seed, 'ringhold-node')
-    t.teardown(() => docker('rm', '--force', id))
-    await until(async () => (await docker('logs', id)).includes('rejects it'), 'the seed rejects it', waitOptions)
-    t.equal((await topologyOf(urls[0] as string)).members.length, services.length)
+    t.equal(await statusWithoutSecret(`http://${await compose.address('node-1')}:7101`), 401)
   })
 
   await t.test('any node serves any key', async (t) => {

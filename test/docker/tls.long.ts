@@ -6,6 +6,7 @@ import { Ringhold } from '#sdk/index.js'
 import { freePorts } from '#support/free-ports.js'
 import { patienceMs, until } from '#support/until.js'
 import { test } from '#tap'
+import { statusWithoutSecret } from '../node/peers/without-secret.ts'
 import { Compose, docker, ports, redisReplies, requireFreePorts, respPorts, services } from './compose.ts'
 import { commandsOf, Shell } from './manual.ts'
 
@@ -60,6 +61,12 @@ test('the documented commands start five containers with TLS and access tokens',
     const socket = connect({ host: '127.0.0.1', port: respPorts[0], ca })
     const replies = await redisReplies(socket, 'GET key:7', `AUTH ${token}`, 'GET key:7')
     t.match(replies, /^-NOAUTH .*\r\n\+OK\r\n\$5\r\nkey:7\r\n/)
+  })
+
+  await t.test('a peer without the secret is refused, even with the certificate of the nodes', async (t) => {
+    const [cert, key] = ['ringhold.pem', 'ringhold-key.pem'].map((name) => shell.read(`secrets/${name}`))
+    const url = `https://${await compose.address('node-1')}:7101`
+    t.equal(await statusWithoutSecret(url, { ca, cert, key, servername: 'node-1' }), 401)
   })
 
   await t.test('the console reaches the fleet', async (t) => {

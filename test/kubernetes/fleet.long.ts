@@ -26,13 +26,16 @@ test('rollouts, scaling and pod deletion cause no failed calls and no lost entri
   t.comment(`three pods are ready after ${Math.round(tookMs / 1_000)} s`)
   t.ok(tookMs <= stretched(readyWithinMs), `${tookMs} ms`)
 
+  await t.test('a client without an access token, and a peer without the secret, are refused', async (t) => {
+    t.strictSame(await space.statusesWithoutCredentials('ringhold-0'), { client: 401, peer: 401 })
+  })
+
   await t.test(
     "the README's example runs outside the cluster, through a forwarded port and with an access token",
     async (t) => {
       const forwarding = new AbortController()
       t.teardown(() => forwarding.abort())
       const url = await space.forward('service/ringhold', 7001, forwarding.signal)
-      t.equal((await fetch(`${url}/v1/caches/default/keys/greeting`)).status, 401)
       const { file, output } = await readmeExample(t, url, token)
       t.equal((await promisify(execFile)(process.execPath, [file])).stdout.trim(), output)
     },

@@ -20,6 +20,7 @@ test('upgrades, scaling and a rollback cause no failed calls and no lost entries
   await shell.run(install.replace(/image\.repository=\S+/, localImage))
   await release.follow(/export RINGHOLD_TOKEN/)
   await release.converged(3)
+  t.strictSame(await space.statusesWithoutCredentials(`${name}-0`), { client: 401, peer: 401 })
   const credentials = await release.credentials()
   const memory = () => release.pods('spec.containers[0].resources.limits.memory')
 

@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { text } from 'node:stream/consumers'
+import { statusWithoutSecret } from '../node/peers/without-secret.ts'
 
 /** The timeouts allow for image pulls, graceful shutdowns, and the kubelet's delay in updating a mounted Secret. */
 export const changeWithin = '--timeout=300s'
@@ -55,6 +56,18 @@ export class Namespace {
       })
       child.on('error', reject).on('close', async () => reject(new Error(`kubectl port-forward: ${await problem}`)))
     })
+  }
+
+  /** Returns the statuses with which a node answers a client without an access token, and a peer without the secret. */
+  async statusesWithoutCredentials(pod: string): Promise<{ client: number; peer: number | undefined }> {
+    const forwarding = new AbortController()
+    const urlOf = (port: number) => this.forward(`pod/${pod}`, port, forwarding.signal)
+    try {
+      const { status } = await fetch(`${await urlOf(7001)}/v1/caches/default/keys/greeting`)
+      return { client: status, peer: await statusWithoutSecret(await urlOf(7101)) }
+    } finally {
+      forwarding.abort()
+    }
   }
 }
 

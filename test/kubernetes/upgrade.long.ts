@@ -109,5 +109,6 @@ test('a release without access tokens stays open after an upgrade from the previ
   await release.upgrade(localImage)
   await release.converged(2)
   t.equal(await cli('get', 'greeting'), 'hello')
+  t.strictSame(await release.space.statusesWithoutCredentials(`${name}-0`), { client: 200, peer: 401 })
   t.match(await cli('doctor'), /serve clients without an access token/)
 })

@@ -2,6 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { Ringhold } from '#sdk/index.js'
 import { patienceMs } from '#support/until.js'
+import { statusWithoutSecret } from '../node/peers/without-secret.ts'
 import { Ecs } from './ecs.ts'
 import { Fly } from './fly.ts'
 import { cli } from './machines.ts'
@@ -15,6 +16,8 @@ export interface LifeCycleReport {
   readonly routing: string
   /** The status of a read without an access token. */
   readonly anonymousStatus: number
+  /** The status of a peer's handshake without the secret. */
+  readonly peerStatus: number | undefined
   /** The exit code or signal of each node that has ended. */
   readonly endings: readonly (number | string)[]
 }
@@ -29,6 +32,7 @@ const operate = (words: string) => cli(words, { RINGHOLD_NODES: platform.url, RI
 const untilSettled = (nodes: number) => operate(`wait ${nodes} --timeout 2m`).then(() => operate('doctor'))
 await untilSettled(3)
 const { status: anonymousStatus } = await fetch(`${platform.url}/v1/caches/default/keys/a`)
+const peerStatus = await statusWithoutSecret(platform.url.replace(':7001', ':7101'))
 
 const keys = Array.from({ length: 5_000 }, (_, at) => `entry:${at}`)
 const valueFor = (key: string) => key.padEnd(500, '.')
@@ -56,6 +60,7 @@ const report: LifeCycleReport = {
   lostEntries: keys.filter((key, at) => values[at] !== valueFor(key)).length,
   routing: reader.stats().routing,
   anonymousStatus,
+  peerStatus,
   endings: platform.bridge.machines.flatMap(({ endings }) => endings),
 }
 process.stdout.write(JSON.stringify(report), () => process.exit(0))

@@ -13,6 +13,7 @@ for (const platform of ['ecs', 'fly']) {
       lostEntries: 0,
       routing: 'direct',
       anonymousStatus: 401,
+      peerStatus: 401,
       endings: [0, 0, 0, 0],
     })
   })
