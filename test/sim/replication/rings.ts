@@ -8,7 +8,8 @@ const ringsMax = 2_000
 const rings = new Map<string, Ring>()
 
 export function ringOf(input: RingInput): Ring {
-  const basis = `${input.copies} ${input.seed} ${input.members.map(({ name, weight = 1 }) => `${name}*${weight}`).join(' ')}`
+  const members = input.members.map(({ name, weight = 1, zone = '' }) => `${name}*${weight}@${zone}`)
+  const basis = `${input.copies} ${input.seed} ${members.join(' ')}`
   let ring = rings.get(basis)
   if (ring === undefined) {
     if (rings.size === ringsMax) rings.clear()
