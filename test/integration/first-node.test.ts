@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
-import { newNode } from '#node/start-node.js'
+import { newNode, type StartNodeOptions } from '#node/start-node.js'
 import { freePorts } from '#support/free-ports.js'
 import { until } from '#support/until.js'
 import { type Test, test } from '#tap'
@@ -10,8 +10,8 @@ import { endNode } from '../node/end-node.ts'
 import { addNode, agree, settle } from './in-process-fleet.ts'
 
 /** Starts a node without seeds, and resolves as soon as it listens. */
-async function listeningNode(t: Test, peerPort: number) {
-  const node = newNode({ name: 'first', port: 0, peerPort, respPort: 0, logLevel: 'silent' })
+async function listeningNode(t: Test, peerPort: number, options: StartNodeOptions = {}) {
+  const node = newNode({ name: 'first', port: 0, peerPort, respPort: 0, logLevel: 'silent' }, options)
   t.teardown(() => endNode(node))
   const started = node.start()
   await until(() => node.clientUrl !== '', 'the node listens', { everyMs: 1 })
@@ -39,6 +39,14 @@ test('a node without seeds holds the commands of its clients until it has waited
   t.equal(reply.status, 201)
   t.equal(counted, ':1\r\n')
   await hungUp
+})
+
+test('a node that is still looking for its fleet after `holdMsMax` refuses the commands that it has held', async (t) => {
+  const [peerPort = 0] = await freePorts(1)
+  const { node, started } = await listeningNode(t, peerPort, { membershipSettings: { seedRetryMs: 3_000 } })
+  started.catch(() => {})
+  const reply = await fetch(`${node.clientUrl}/v1/caches/default/keys/key`, { method: 'PUT', body: 'value' })
+  t.match([reply.status, await reply.json()], [503, { code: 'RINGHOLD_NOT_READY' }])
 })
 
 test('a restarted first node continues the counters of the fleet that lists it', async (t) => {
