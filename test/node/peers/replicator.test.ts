@@ -1,16 +1,19 @@
+import type { View } from '@ringhold/sdk/internal/membership'
 import { pino } from 'pino'
 import { BufferPool } from '#node/memory/buffer-pool.js'
-import { Replicator } from '#node/peers/replicator.js'
+import { Replicator, type ReplicatorOptions } from '#node/peers/replicator.js'
 import type { ReplicationEngine } from '#node/replication/engine.js'
+import { TokenSet } from '#node/replication/token-set.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
+import { until } from '#support/until.js'
 import { type Test, test } from '#tap'
-import { keyringOf } from './peer-listener.ts'
+import { envelope, keyringOf, peerListener } from './peer-listener.ts'
 
 /**
  * Creates a replicator with a stub replication engine. Also returns two fake timers: the replicator's latest
  * `setTimeout`, and the shared timer that ticks an idle replicator.
  */
-function replicatorOf(t: Test) {
+function replicatorOf(t: Test, options: Partial<ReplicatorOptions> = {}) {
   const tick = () => {
     copies.ticks++
     return []
@@ -18,9 +21,10 @@ function replicatorOf(t: Test) {
   const copies = { isIdle: false, ticks: 0, tick, skipTick: (): boolean => false, takeEffects: () => [] }
   const timer = { ms: 0, run: () => {}, made: 0 }
   const rest = { ms: 0, beat: () => {} }
-  t.intercept(globalThis, 'setTimeout', {
-    value: (run: () => void, ms: number) => Object.assign(timer, { run, ms, made: timer.made + 1 }),
-  })
+  if (options.timer === undefined)
+    t.intercept(globalThis, 'setTimeout', {
+      value: (run: () => void, ms: number) => Object.assign(timer, { run, ms, made: timer.made + 1 }),
+    })
   const replicator = new Replicator({
     self: 'a',
     fleet: 'f',
@@ -40,6 +44,7 @@ function replicatorOf(t: Test) {
     view: () => new Map(),
     toMembership: () => {},
     onInvalidated: () => {},
+    ...options,
   })
   t.teardown(() => replicator.close())
   return { replicator, copies, timer, rest }
@@ -91,4 +96,44 @@ test('fast ticks resume as soon as the engine has work, without waiting for the 
   t.equal(timer.made, 1, 'further work does not postpone the next tick')
   rest.beat()
   t.equal(timer.made, 1, 'nor does a tick of the shared timer')
+})
+
+test('a silent link is replaced as soon as one of its ends has refuted a suspicion', async (t) => {
+  for (const refuter of ['a', 'b']) {
+    let requests = 0
+    const { url } = await peerListener(t, () => void requests++)
+    const incarnations: Record<string, number> = { a: 1, b: 1, c: 1 }
+    const view = () =>
+      new Map(
+        Object.entries(incarnations).map(([name, incarnation]) => [name, { incarnation, urls: { peer: url } }]),
+      ) as unknown as View
+    const results: string[] = []
+    let tickLinks = () => {}
+    const every = (_ms: number, tick: () => void) => {
+      tickLinks = tick
+      return () => {}
+    }
+    const { replicator, copies } = replicatorOf(t, { view, timer: { every } })
+    const requestCompleted = (_id: number, { type }: { type: string }) => {
+      results.push(type)
+      return []
+    }
+    Object.assign(copies, { isIdle: true, requestCompleted })
+    const refute = (name: string) => {
+      incarnations[name] = (incarnations[name] ?? 0) + 1
+      replicator.viewChanged(view())
+    }
+    replicator.start()
+    const request = { type: 'announce' as const, tokens: new TokenSet() }
+    replicator.run(() => [{ type: 'request', id: 1, to: 'b', envelope, request }])
+    await until(() => requests === 1, 'the request has arrived')
+    tickLinks()
+    refute(refuter)
+    t.strictSame(results, [], 'the request may just have been sent')
+    tickLinks()
+    refute('c')
+    t.strictSame(results, [], 'another member says nothing about this link')
+    refute(refuter)
+    t.strictSame(results, ['failed'])
+  }
 })
