@@ -41,6 +41,8 @@ export type Answer = { readonly by: string; readonly outcome: Outcome } | Ringho
 
 export interface SmallNetOptions {
   readonly copies?: number
+  /** The zone of each node. Default: none. */
+  readonly zones?: Readonly<Record<string, string>>
   readonly settings?: Partial<ReplicationSettings>
   readonly parts?: PartsFactory
   readonly memory?: RecordMemory
@@ -300,7 +302,7 @@ export class SmallNode {
   #memberOf(name: string, status: Status): Member {
     const urls = { client: `http://${name}`, peer: `http://${name}` }
     const incarnation = this.#net.nodes.get(name)?.incarnation ?? 1
-    return { name, urls, incarnation, status, zone: '', weight: 1, instance: name }
+    return { name, urls, incarnation, status, zone: this.#net.options.zones?.[name] ?? '', weight: 1, instance: name }
   }
 }
 

@@ -33,6 +33,8 @@ const unreachableMs = 250
 const withdrawalMs = 1_000
 /** For this long after a dead member returns, this node assumes that the two sides of a partition are still merging. */
 const mergeWindowMs = 60_000
+/** How long a claim waits for a member that has just returned from the dead. A silent one is declared dead sooner. */
+export const returnedClaimMsMax = 10_000
 const never = Number.NEGATIVE_INFINITY
 
 /** What this node has observed of one peer. Only this file uses the fields, except for `missed`. */
@@ -48,6 +50,10 @@ export class Peer {
   unreachedUntil = never
   /** When to try replicating to the peer again after a failure, or undefined if it has replied since. */
   writeRetryAt: number | undefined = undefined
+  /** When the peer last returned after this node had declared it dead. */
+  returnedAt = never
+  /** When this node began to wait for the peer's reply to a claim, or undefined if it has replied or returned since. */
+  claimedAt: number | undefined = undefined
 }
 
 /** A dead member's process, with the time and this node's own incarnation when it first saw the member as dead. */
@@ -78,6 +84,14 @@ export class PeerStates {
       if (name !== this.#context.self && !isGone(status)) names.push(name)
     }
     return names
+  }
+
+  /** Whether this node has no live peer, or has lost all those outside its zone, as after an outage of its machine. */
+  get isIsolated(): boolean {
+    const { view, self } = this.#context
+    const isOutside = (name: string): boolean => view.get(name)?.zone !== view.get(self)?.zone
+    const { live } = this
+    return live.length === 0 || (!live.some(isOutside) && [...this.#dead.keys()].some(isOutside))
   }
 
   /** Returns whether gossip reports a member as dead, left or joining, or does not know it. */
@@ -149,8 +163,24 @@ export class PeerStates {
     peer.unresponsiveUntil = never
     peer.crashedUntil = never
     peer.unreachableAt = never
-    if (message === 'reply') peer.writeRetryAt = undefined
-    else if (peer.unreachedUntil === Number.POSITIVE_INFINITY) peer.unreachedUntil = this.#context.now + withdrawalMs
+    if (message === 'reply') {
+      peer.writeRetryAt = undefined
+      peer.claimedAt = undefined
+    } else if (peer.unreachedUntil === Number.POSITIVE_INFINITY) peer.unreachedUntil = this.#context.now + withdrawalMs
+  }
+
+  claimSent(member: string): void {
+    this.get(member).claimedAt ??= this.#context.now
+  }
+
+  /**
+   * Returns whether a member has just returned from the dead, but its link to this node is still broken. A claim need
+   * not wait for it, because it has given up the ring tokens of other nodes when it refuted its death.
+   */
+  hasReturnedUnreached(member: string): boolean {
+    const { now } = this.#context
+    const { returnedAt, claimedAt = now } = this.get(member)
+    return now - returnedAt < mergeWindowMs && now - claimedAt >= returnedClaimMsMax
   }
 
   /** Records that a member's requests do not reach this node. */
@@ -269,6 +299,8 @@ export class PeerStates {
       this.#dead.delete(name)
       if (member?.instance !== instance || member.status === 'left') continue
       hasReturned = true
+      this.get(name).returnedAt = now
+      this.get(name).claimedAt = undefined
       wasMutual ||= incarnation > ownIncarnation
     }
     for (const { name, status, instance } of view.values()) {

@@ -1,6 +1,7 @@
 import { dataParts } from '#node/replication/data-parts.js'
 import { hedgedValueBytesMax } from '#node/replication/hedging/replica-reads.js'
 import { NodeCommand } from '#node/replication/node-command.js'
+import { returnedClaimMsMax } from '#node/replication/peer-states.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { test } from '#tap'
 import { type Answer, type Sent, SmallNet, type SmallNetOptions, type SmallNode } from '../small-net.ts'
@@ -115,6 +116,24 @@ test('a node that has declared its peers dead claims its ring tokens again when 
   t.equal(textOf(read.answer), 'new')
 })
 
+test('a node that has lost only the other zones waits for them too, unless a peer remains there', async (t) => {
+  for (const [zoneOfC, waits] of [
+    ['first', true],
+    ['third', false],
+  ] as const) {
+    const { net, a, key } = fleet({ zones: { a: 'first', b: 'second', c: zoneOfC } })
+    net.fate = ({ from, to }) => (from === 'b' || to === 'b' ? 'lost' : 1)
+    net.setView({ ...net.all, b: 'dead' }, ['a', 'c'])
+    net.run(1_000)
+    a.incarnation++
+    net.setView({ ...net.all, b: 'dead' }, ['a', 'c'])
+    net.run(2_000)
+    t.equal(textOf(a.get(key).answer), waits ? undefined : 'old')
+    net.run(1_100)
+    t.equal(textOf(a.get(key).answer), 'old')
+  }
+})
+
 test('a node keeps serving when a member returns that it cannot reach', async (t) => {
   const { net, a, key } = fleet()
   net.setView({ ...net.all, c: 'dead' }, ['a', 'b'])
@@ -124,6 +143,45 @@ test('a node keeps serving when a member returns that it cannot reach', async (t
   net.setView(net.all)
   net.run(100)
   t.equal(textOf(a.get(key).answer), 'old')
+})
+
+test('two nodes that have declared each other dead serve again although their link stays broken', async (t) => {
+  const { net, a, key } = fleet()
+  const [c, keyOfC] = [net.node('c'), net.keyOf('c', ['c', 'a'])]
+  c.set(keyOfC, 'old')
+  net.run(10)
+  net.fate = ({ from, to }) => (from === 'c' || to === 'c' ? 'lost' : 1)
+  net.setView({ ...net.all, c: 'dead' }, ['a', 'b'])
+  net.setView({ a: 'dead', b: 'dead', c: 'alive' }, ['c'])
+  net.run(1_000)
+  a.set(keyOfC, 'new')
+  net.run(1_000)
+  net.fate = ({ from, to }) => ([from, to].sort().join() === 'a,c' ? 'lost' : 1)
+  for (const name of ['a', 'b', 'c']) net.node(name).incarnation++
+  net.setView(net.all)
+  net.run(returnedClaimMsMax - 500)
+  t.equal(a.get(key).answer, undefined, 'the link may only be slow to recover')
+  net.run(1_000)
+  const reads = [a.get(key), c.get(keyOfC)]
+  net.run(100)
+  t.strictSame(
+    reads.map(({ answer }) => textOf(answer)),
+    ['old', 'new'],
+  )
+  t.equal(a.engine.ownershipOf(a.engine.ring.token(keyOfC)), 'none')
+})
+
+test('a node keeps waiting for a holder behind a broken link that it has not declared dead', async (t) => {
+  const { net, a } = fleet()
+  const [c, key] = [net.node('c'), net.keyOf('c', ['c', 'a'])]
+  net.setView({ ...net.all, c: 'dead' }, ['a', 'b'])
+  net.run(1_000)
+  net.fate = ({ from, to }) => ([from, to].sort().join() === 'a,c' ? 'lost' : 1)
+  c.incarnation++
+  net.setView(net.all)
+  net.run(2 * returnedClaimMsMax)
+  const token = a.engine.ring.token(key)
+  t.strictSame([a.engine.ownershipOf(token), c.engine.ownershipOf(token)], ['held', 'claiming'])
 })
 
 test('a new replica declines until it has applied the entries that it was sent', async (t) => {

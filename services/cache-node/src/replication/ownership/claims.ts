@@ -11,7 +11,8 @@
  * and commands for unclaimed tokens are forwarded to the holder.
  *
  * The claimant acquires a token as soon as the token's single holder replies. Otherwise all peers must reply, with the
- * same ring as the claimant's. Members that are dead or have left need not reply.
+ * same ring as the claimant's. Members that are dead or have left need not reply, nor does one that has just returned
+ * from the dead behind a broken link.
  *
  * To see why this is safe, suppose that node A holds token t, and node B acquires t under ring r. Unless B considers A
  * dead, B needs A's reply under r. That reply proves that A has moved to r, in which B coordinates t. It also proves
@@ -61,7 +62,7 @@ const otherRingBackoffMsMax = 80
 const claimTimeoutFactor = 5
 /** If taking ownership of ring tokens takes longer than this, the node logs which peers have not replied. */
 const slowClaimMs = 500
-/** How long a node without live peers waits for the peer that has reported its death, before it serves alone again. */
+/** How long an isolated node waits for the peer that has reported its death, before it serves alone again. */
 const awaitPeersMs = 3_000
 /** Each claim for a waiting command is this much larger than the one before. */
 const demandGrowth = 1.3
@@ -136,7 +137,7 @@ export class Claims {
   /** Whether the warning that taking ownership of ring tokens is slow has been logged. */
   #isSlowLogged = false
   #failbackAt = 0
-  /** Until this time, a claim does not complete without a live peer. */
+  /** Until this time, a claim does not complete while this node is isolated. */
   #aloneAt = 0
   /** The ring tokens that this node has served and given up, and whose coordinators have yet to fetch its writes. */
   #unclaimed = new TokenSet()
@@ -219,11 +220,11 @@ export class Claims {
   }
 
   /**
-   * Keeps this node from claiming ring tokens all by itself for a while. The peer that has reported its death is running,
-   * and can send clients here before it has returned in this node's view.
+   * Keeps an isolated node from completing its claims for a while. The peer that has reported its death is running, and
+   * can send clients here before it has returned in this node's view.
    */
   awaitPeers(): void {
-    if (this.#peers.live.length === 0) this.#aloneAt = this.#context.now + awaitPeersMs
+    if (this.#peers.isIsolated) this.#aloneAt = this.#context.now + awaitPeersMs
   }
 
   /** Stops trying to acquire the given ring tokens, because another node has claimed ownership of them. */
@@ -240,10 +241,12 @@ export class Claims {
     const { now } = this.#context
     let isSlow = false
     for (const claim of this.#open) {
+      let mayComplete = true
       for (const [name, { hasReplied, retryAt }] of claim.progressByPeer) {
         if (!hasReplied && retryAt <= now) this.#send(claim, name)
+        mayComplete &&= hasReplied || this.#peers.hasReturnedUnreached(name)
       }
-      if (claim.progressByPeer.size === 0) this.#completeIfReplied(claim)
+      if (mayComplete) this.#completeIfReplied(claim)
       isSlow ||= now - claim.startedAt > slowClaimMs
     }
     if (isSlow && !this.#isSlowLogged) this.#logSlowClaim()
@@ -420,6 +423,7 @@ export class Claims {
     const progress =
       claim.progressByPeer.get(name) ?? newPeerProgress(this.#peers.incarnationOf(name), settings.claimRetryMs)
     claim.progressByPeer.set(name, progress)
+    this.#peers.claimSent(name)
     const request = ++progress.requests
     const instance = this.#peers.processOf(name) ?? name
     if (request === 1) claim.missingMembers.add(instance)
@@ -486,9 +490,10 @@ export class Claims {
 
   #completeIfReplied(claim: Claim): void {
     if (claim.tokens.size === 0) this.#close(claim)
-    if (!this.#open.has(claim) || (claim.progressByPeer.size === 0 && this.#context.now < this.#aloneAt)) return
+    if (!this.#open.has(claim) || (this.#context.now < this.#aloneAt && this.#peers.isIsolated)) return
     const pendingPeers = new Set<string>()
-    for (const [name, { hasReplied }] of claim.progressByPeer) if (!hasReplied) pendingPeers.add(name)
+    for (const [name, { hasReplied }] of claim.progressByPeer)
+      if (!hasReplied && !this.#peers.hasReturnedUnreached(name)) pendingPeers.add(name)
     if (pendingPeers.size > 0 && claim.requiredReplies === 'all-peers') return
     const { ring } = this.#context
     const granted = new TokenSet()
