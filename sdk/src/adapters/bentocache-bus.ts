@@ -4,6 +4,7 @@ import { RingholdError } from '../protocol/index.ts'
 import { optional } from '../pubsub/adapter-access.ts'
 import { lateDeleteListeners, localClears, runningClears, startingBuses } from './bentocache-order.ts'
 import { GapMarkers, keepSubscribed } from './channels.ts'
+import { aClient, aString, checkedOptions, checkValue, type OptionTable } from './option-checks.ts'
 import { warningsOf } from './warnings.ts'
 
 export interface BentoBusOptions {
@@ -18,9 +19,21 @@ export interface BentoBusOptions {
   }
 }
 
+const optionTable: OptionTable = {
+  subject: 'ringholdBus',
+  rules: {
+    client: aClient,
+    prefix: aString,
+    retryQueue: { expected: 'an object', accepts: (value) => typeof value === 'object' && value !== null },
+  },
+  advice: { connection: 'use `client`', cache: 'use `client`' },
+}
+
 /** Returns the bus to pass to BentoCache's `useBus`. */
 export function ringholdBus(options: BentoBusOptions): { options: BentoBusOptions; factory: () => BentoBus } {
-  return { options, factory: () => new BentoBus(options) }
+  const checked = checkedOptions(options, optionTable)
+  checkValue(checked.client, aClient, 'ringholdBus', '`client`')
+  return { options: checked, factory: () => new BentoBus(checked) }
 }
 
 interface Envelope {

@@ -6,6 +6,7 @@
  */
 import type { Cache } from '../cache-type.ts'
 import { localClears, runningClears, startingBuses, watchLateDeletes } from './bentocache-order.ts'
+import { aCache, aString, checkedOptions, checkValue, type OptionTable } from './option-checks.ts'
 import { oneCall, replaceCached, untilDeleted } from './writes.ts'
 
 export { BentoBus, type BentoBusOptions, ringholdBus } from './bentocache-bus.ts'
@@ -18,14 +19,22 @@ export interface BentoOptions {
   readonly prefix?: string | undefined
 }
 
+const optionTable: OptionTable = {
+  subject: 'ringholdDriver',
+  rules: { cache: aCache, prefix: aString },
+  advice: { connection: 'use `cache: client.cache(name)`', client: 'use `cache: client.cache(name)`' },
+}
+
 /** Returns the driver to pass to BentoCache's `useL2Layer`. */
 export function ringholdDriver(options: BentoOptions): {
   options: BentoOptions
   factory: (config: Partial<BentoOptions>) => BentoDriver
 } {
-  const factory = ({ cache = options.cache, prefix = options.prefix }: Partial<BentoOptions> = {}): BentoDriver =>
+  const checked = checkedOptions(options, optionTable)
+  checkValue(checked.cache, aCache, 'ringholdDriver', '`cache`')
+  const factory = ({ cache = checked.cache, prefix = checked.prefix }: Partial<BentoOptions> = {}): BentoDriver =>
     new BentoDriver({ cache, prefix })
-  return { options, factory }
+  return { options: checked, factory }
 }
 
 /** The most reads for one `get`, so that a steady stream of clears cannot hold it up. */

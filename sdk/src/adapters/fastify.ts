@@ -7,6 +7,7 @@ import type { FastifyInstance, RegisterOptions } from 'fastify'
 import { type EnvOptions, optionsFrom } from '../environment.ts'
 import { Ringhold } from '../index.ts'
 import { badOption } from '../protocol/bad-option.ts'
+import { aClient, anyValue, checkedOptions, clientRules, connectionAdvice, type OptionTable } from './option-checks.ts'
 
 declare module 'fastify' {
   interface FastifyInstance {
@@ -20,9 +21,23 @@ export type RingholdPluginOptions = EnvOptions & {
   readonly client?: Ringhold | undefined
 }
 
+const optionTable: OptionTable = {
+  subject: 'ringholdPlugin',
+  // Fastify passes its own options for registering to the plugin too.
+  rules: { client: aClient, ...clientRules, prefix: anyValue, logLevel: anyValue, logSerializers: anyValue },
+  advice: {
+    ...connectionAdvice,
+    namespace: 'use `fastify.ringhold.cache(name)`',
+    closeClient: 'close your `client` in an `onClose` hook',
+  },
+}
+
 export async function ringholdPlugin(fastify: FastifyInstance, options: RingholdPluginOptions): Promise<void> {
-  const { prefix, logLevel, logSerializers, client: given, ...own } = options as RingholdPluginOptions & RegisterOptions
-  if (given !== undefined) checkClient(given, own)
+  const checked: RingholdPluginOptions & RegisterOptions = checkedOptions(options, optionTable)
+  const { prefix, logLevel, logSerializers, client: given, ...own } = checked
+  const [unused] = given === undefined ? [] : Object.keys(own)
+  if (unused !== undefined)
+    throw badOption(`\`${unused}\` has no effect on an existing \`client\`; remove one of the two`)
   const { nodes } = own
   const client =
     given ?? (await Ringhold.connect(nodes === undefined ? optionsFrom(process.env, own) : { ...own, nodes }))
@@ -33,12 +48,6 @@ export async function ringholdPlugin(fastify: FastifyInstance, options: Ringhold
     else client.off('error', log)
   })
   fastify.decorate('ringhold', client)
-}
-
-function checkClient(client: Ringhold, others: EnvOptions): void {
-  if (typeof client?.cache !== 'function') throw badOption('`client` must be a client from `Ringhold.connect`')
-  const [name] = Object.entries(others).find(([, value]) => value !== undefined) ?? []
-  if (name !== undefined) throw badOption(`\`${name}\` has no effect on an existing \`client\`; remove one of the two`)
 }
 
 // Disable Fastify's encapsulation, as fastify-plugin does, so that the decorator is visible to the whole application.

@@ -9,10 +9,17 @@
 import { EventEmitter } from 'node:events'
 import type { Cache } from '../cache-type.ts'
 import type { RingholdError } from '../protocol/index.ts'
+import { aCache, checkedOptions, checkValue, type NoOptions, type OptionTable } from './option-checks.ts'
 import { type CachedItem, oneCall, replaceCached, untilDeleted } from './writes.ts'
 
 /** The maximum number of concurrent commands in one multi-key call. */
 const concurrency = 256
+
+const optionTable: OptionTable = {
+  subject: 'KeyvRinghold',
+  rules: {},
+  advice: { namespace: 'pass it to `new Keyv`', ttl: 'pass it to `new Keyv`' },
+}
 
 export class KeyvRinghold extends EventEmitter {
   /** The namespace, which Keyv sets. */
@@ -22,8 +29,10 @@ export class KeyvRinghold extends EventEmitter {
   readonly #cache: Cache
   #isKeyv6 = false
 
-  constructor(cache: Cache) {
+  constructor(cache: Cache, options: NoOptions = {}) {
     super()
+    checkValue(cache, aCache, 'KeyvRinghold')
+    checkedOptions(options, optionTable)
     this.#cache = cache
   }
 

@@ -15,7 +15,7 @@ import { isBuilding } from './next-build.ts'
 import { buildingComponents, type ComponentsHandler, servingComponents } from './next-components.ts'
 import { LocalCopies, localBytesRule } from './next-copies.ts'
 import { BuildingPages, type PageHandlerClass, servingPages } from './next-pages.ts'
-import { checkedOptions } from './option-checks.ts'
+import { aCache, checkedOptions, checkValue } from './option-checks.ts'
 
 export type { ComponentEntry, ComponentsHandler } from './next-components.ts'
 export { type WithRingholdOptions, withRinghold } from './next-config.ts'
@@ -34,7 +34,7 @@ export function cacheHandler(cache: Cache, options?: CacheHandlerOptions): PageH
 /** This signature lets `caches.map(cacheHandler)` compile. */
 export function cacheHandler(cache: Cache): PageHandlerClass
 export function cacheHandler(cache: Cache, options: CacheHandlerOptions = {}): PageHandlerClass {
-  const copies = copiesOf(options, 'cacheHandler')
+  const copies = copiesOf('cacheHandler', cache, options)
   return isBuilding() ? BuildingPages : servingPages(cache, copies)
 }
 
@@ -43,11 +43,13 @@ export function cacheComponentsHandler(cache: Cache, options?: CacheHandlerOptio
 /** This signature lets `caches.map(cacheComponentsHandler)` compile. */
 export function cacheComponentsHandler(cache: Cache): ComponentsHandler
 export function cacheComponentsHandler(cache: Cache, options: CacheHandlerOptions = {}): ComponentsHandler {
-  const copies = copiesOf(options, 'cacheComponentsHandler')
+  const copies = copiesOf('cacheComponentsHandler', cache, options)
   return isBuilding() ? buildingComponents(copies) : servingComponents(cache, copies)
 }
 
-function copiesOf(options: CacheHandlerOptions, subject: string): LocalCopies {
+/** Validates a handler's arguments, and returns its local copies. */
+function copiesOf(subject: string, cache: Cache, options: CacheHandlerOptions): LocalCopies {
+  checkValue(cache, aCache, subject)
   // A call such as `caches.map(cacheHandler)` passes an index.
   if (typeof options === 'number') return new LocalCopies()
   return new LocalCopies(checkedOptions(options, { subject, rules: { localBytesMax: localBytesRule } }).localBytesMax)

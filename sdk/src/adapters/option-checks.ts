@@ -1,4 +1,5 @@
 /** Validates the arguments with which an adapter is created, so that no option is ignored silently. */
+import { clientOptionNames } from '../options.ts'
 import { badOption } from '../protocol/bad-option.ts'
 
 export interface OptionRule {
@@ -17,8 +18,51 @@ export interface OptionTable {
 
 export const aString: OptionRule = { expected: 'a string', accepts: (value) => typeof value === 'string' }
 
+export const aFunction: OptionRule = { expected: 'a function', accepts: (value) => typeof value === 'function' }
+
+export const aCache: OptionRule = {
+  expected: "a cache handle, such as `client.cache('name')`",
+  accepts: (value) => typeof (value as { getEntry?: unknown } | undefined)?.getEntry === 'function',
+}
+
+export const aClient: OptionRule = {
+  expected: 'a client from `new Ringhold` or `Ringhold.connect`',
+  accepts: (value) => typeof (value as { cache?: unknown } | undefined)?.cache === 'function',
+}
+
+/** Returns the rule of a duration in milliseconds. */
+export function aDuration(maxMs = Number.POSITIVE_INFINITY): OptionRule {
+  return {
+    expected: `a positive number of milliseconds${Number.isFinite(maxMs) ? ` up to ${maxMs}` : ''}`,
+    accepts: (value) => typeof value === 'number' && value > 0 && value <= maxMs,
+  }
+}
+
 /** The rule of an option that other code validates. */
 export const anyValue: OptionRule = { expected: 'any value', accepts: () => true }
+
+/** The rules of an adapter that can create its own client, which validates these options. */
+export const clientRules: OptionTable['rules'] = Object.fromEntries(
+  Array.from(clientOptionNames, (name) => [name, anyValue]),
+)
+
+/** The advice of such an adapter for the options with which Redis clients connect. */
+export const connectionAdvice: Readonly<Record<string, string>> = {
+  ...sameAdvice(['url', 'host', 'port', 'socket', 'cluster'], "use `nodes`, such as 'http://127.0.0.1:7001'"),
+  ...sameAdvice(['username', 'password'], 'use `token`'),
+}
+
+export function sameAdvice(names: readonly string[], advice: string): Record<string, string> {
+  return Object.fromEntries(names.map((name) => [name, advice]))
+}
+
+/** The type of an argument that exists only to reject the options of the library that the adapter replaces. */
+export type NoOptions = Readonly<Record<string, undefined>>
+
+/** Throws RINGHOLD_BAD_OPTION if a value breaks its rule. `label` says where the function `subject` got the value. */
+export function checkValue(value: unknown, rule: OptionRule, subject: string, label = 'the first argument'): void {
+  if (!rule.accepts(value)) throw badOption(`${label} of \`${subject}\` must be ${rule.expected}, not ${shown(value)}`)
+}
 
 /**
  * Returns a copy of the options without those that are not set, which means undefined or an empty string. Throws
@@ -40,8 +84,7 @@ export function checkedOptions<Options extends object>(options: Options, table: 
         `unknown option \`${name}\` for \`${subject}\`; ${Object.hasOwn(advice, name) ? advice[name] : valid}`,
       )
     }
-    if (!rule.accepts(value))
-      throw badOption(`\`${name}\` of \`${subject}\` must be ${rule.expected}, not ${shown(value)}`)
+    checkValue(value, rule, subject, `\`${name}\``)
     set[name] = value
   }
   return set as Options

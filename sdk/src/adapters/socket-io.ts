@@ -16,11 +16,22 @@ import {
   type ClusterResponse,
   MessageType,
 } from 'socket.io-adapter'
+import { timeoutMsMax } from '../call-options.ts'
 import type { Ringhold } from '../client.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { adapterAccessOf, optional } from '../pubsub/adapter-access.ts'
-import type { PublishOptions } from '../pubsub/arguments.ts'
+import { checkChannel, type PublishOptions } from '../pubsub/arguments.ts'
 import { backgroundOptionsOf, GapMarkers, keepSubscribed } from './channels.ts'
+import {
+  aClient,
+  aDuration,
+  aFunction,
+  aString,
+  checkedOptions,
+  checkValue,
+  type OptionTable,
+  sameAdvice,
+} from './option-checks.ts'
 import { type Envelope, emitterUid, pack, split, unpack } from './socket-io-messages.ts'
 import { type CensusHost, failoverMs, Servers } from './socket-io-servers.ts'
 import { warningsOf } from './warnings.ts'
@@ -30,6 +41,20 @@ export interface SocketIoOptions extends ClusterAdapterOptions {
   readonly prefix?: string | undefined
   /** Called with the name of a namespace whose sockets on this server may have missed a broadcast. */
   readonly onGap?: ((namespace: string) => unknown) | undefined
+}
+
+const optionTable: OptionTable = {
+  subject: 'createAdapter',
+  rules: {
+    prefix: aString,
+    onGap: aFunction,
+    heartbeatInterval: aDuration(timeoutMsMax),
+    heartbeatTimeout: aDuration(),
+  },
+  advice: {
+    ...sameAdvice(['key', 'channelPrefix', 'streamName'], 'use `prefix`'),
+    requestsTimeout: "use Socket.IO's `timeout(ms)` in each request",
+  },
 }
 
 interface Namespace {
@@ -57,6 +82,9 @@ interface Shared {
 
 /** Returns the value for Socket.IO's `adapter` option. */
 export function createAdapter(client: Ringhold, options: SocketIoOptions = {}): SocketIoAdapterFactory {
+  checkValue(client, aClient, 'createAdapter')
+  const checked = checkedOptions(options, optionTable)
+  if (checked.prefix !== undefined) checkChannel(`${checked.prefix}:/`)
   const warn = warningsOf('the Socket.IO adapter')
   const sharedByServer = new WeakMap<object, Shared>()
   // Socket.IO calls this function with `new`, which an arrow function does not allow.
@@ -64,7 +92,7 @@ export function createAdapter(client: Ringhold, options: SocketIoOptions = {}): 
     const { server } = namespace as FullNamespace
     const shared = sharedByServer.get(server) ?? {
       client,
-      options,
+      options: checked,
       warn,
       id: randomUUID(),
       markers: new GapMarkers(client),

@@ -7,13 +7,15 @@
  */
 import type { Cache } from '../cache-type.ts'
 import { Ringhold } from '../index.ts'
-import { clientOptionNames, type RingholdOptions } from '../options.ts'
+import type { RingholdOptions } from '../options.ts'
+import { badOption } from '../protocol/bad-option.ts'
 import { RingholdError } from '../protocol/index.ts'
+import { aCache, anyValue, aString, checkedOptions, clientRules, connectionAdvice, type OptionTable, sameAdvice } from './option-checks.ts'
 import { warningsOf } from './warnings.ts'
 import { replaceCached } from './writes.ts'
 
 /** The driver's options. If it creates its own client, it passes on client options such as `token` and `tls`. */
-export interface UnstorageOptions extends Omit<RingholdOptions, 'nodes' | 'cache' | 'ttlMs'> {
+export interface UnstorageOptions extends Omit<RingholdOptions, 'nodes' | 'cache'> {
   /** The prefix of every key, followed by a colon. Mounts that share a cache need different ones. Default: none. */
   readonly base?: string | undefined
   /** A cache from the application's existing client. */
@@ -27,6 +29,20 @@ export interface UnstorageOptions extends Omit<RingholdOptions, 'nodes' | 'cache
   readonly name?: string | undefined
   /** The TTL in seconds for items that are stored without `ttl`. Default: no expiry. */
   readonly ttl?: number | undefined
+}
+
+const optionTable: OptionTable = {
+  subject: 'ringholdDriver',
+  rules: {
+    name: aString,
+    base: aString,
+    ttl: { expected: 'a number of seconds of at least 0', accepts: (value) => typeof value === 'number' && value >= 0 },
+    ...clientRules,
+    cache: { ...aCache, expected: `${aCache.expected} (for a cache's name, use \`name\`)` },
+    // Nitro passes a mount's whole configuration, which includes the driver's path.
+    driver: anyValue,
+  },
+  advice: { ...connectionAdvice, ...sameAdvice(['prefix', 'keyPrefix'], 'use `base`'), db: 'use `name`' },
 }
 
 type StorageValue = null | string | number | boolean | object
@@ -54,10 +70,11 @@ export interface UnstorageDriver {
 }
 
 export function ringholdDriver(options: UnstorageOptions = {}): UnstorageDriver {
-  const { cache, close } = sourceOf(options)
-  const prefix = prefixOf(options.base)
+  const { base, ttl, driver: _, ...connection } = checkedDriverOptions(options)
+  const { cache, close } = sourceOf(connection)
+  const prefix = prefixOf(base)
   const set = async (key: string, value: unknown, item?: ItemOptions) => {
-    await replaceCached(cache(), { key: prefix + key, value, ttl: item?.ttl ?? options.ttl }, 1_000)
+    await replaceCached(cache(), { key: prefix + key, value, ttl: item?.ttl ?? ttl }, 1_000)
   }
   const get = async (key: string) => (await cache().get<StorageValue>(prefix + key)) ?? null
   const within = (base = '') => (prefix + base === '' ? {} : { prefix: prefix + base })
@@ -91,6 +108,15 @@ export function ringholdDriver(options: UnstorageOptions = {}): UnstorageDriver 
   }
 }
 
+function checkedDriverOptions(options: UnstorageOptions): UnstorageOptions & { readonly driver?: unknown } {
+  // Frameworks write the options into a build as JSON, in which Infinity and an unset address become null.
+  const isObject = typeof options === 'object' && options !== null && !Array.isArray(options)
+  const given = isObject ? Object.fromEntries(Object.entries(options).filter(([, value]) => value !== null)) : options
+  const checked: UnstorageOptions = checkedOptions(given, optionTable)
+  if (checked.ttl && checked.ttlMs !== undefined) throw badOption('`ttl` and `ttlMs` both set the default TTL; remove one of the two')
+  return checked
+}
+
 /** Where a driver gets its cache. */
 interface CacheSource {
   /** Throws RINGHOLD_BAD_OPTION if the client cannot be created, and RINGHOLD_CLOSED if it is too late to create it. */
@@ -99,11 +125,15 @@ interface CacheSource {
   close(): Promise<void>
 }
 
-function sourceOf(options: UnstorageOptions): CacheSource {
-  const { cache: given, name, nearCache, failOpen } = options
-  if (given) return { cache: () => given, close: async () => {} }
-  const { nodes, ...others } = clientOptionsOf(options)
+function sourceOf({ cache: given, ...options }: UnstorageOptions): CacheSource {
+  if (given) {
+    const [unused] = Object.keys(options)
+    if (unused === undefined) return { cache: () => given, close: async () => {} }
+    throw badOption(`\`${unused}\` has no effect on an existing \`cache\`; set it where you create that cache or its client`)
+  }
+  const { nodes = [], name = 'unstorage', nearCache, ttlMs, ...others } = options
   const hasNodes = [nodes].flat().some((address) => String(address ?? '').trim() !== '')
+  const cacheOf = (client: Ringhold) => client.cache(name, { nearCache, ttlMs })
   let own: { readonly client: Ringhold; readonly cache: Cache } | undefined
   let isClosed = false
   function cache(): Cache {
@@ -111,12 +141,14 @@ function sourceOf(options: UnstorageOptions): CacheSource {
     if (isClosed) throw new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })
     const client = hasNodes ? new Ringhold({ ...others, nodes }) : Ringhold.fromEnv(others)
     // Most calls do not reject in an outage, and the application cannot listen to this client.
-    if (failOpen) client.on('error', warningsOf('the unstorage driver'))
-    own = { client, cache: client.cache(name ?? 'unstorage', { nearCache }) }
+    if (others.failOpen) client.on('error', warningsOf('the unstorage driver'))
+    own = { client, cache: cacheOf(client) }
     return own.cache
   }
-  // With `nodes`, a wrong option throws at once. Variables are read later, because a build creates drivers without them.
+  // A wrong option throws at once. Variables are read later, because a build creates drivers without them, so a client
+  // that never connects validates the options in that case.
   if (hasNodes) cache()
+  else cacheOf(new Ringhold({ ...others, nodes: '127.0.0.1:0' }))
   return {
     cache,
     async close() {
@@ -124,13 +156,6 @@ function sourceOf(options: UnstorageOptions): CacheSource {
       await own?.client.close()
     },
   }
-}
-
-/** Picks the client's options. Nitro adds options of its own, such as `driver`, which the client would reject. */
-function clientOptionsOf({ nodes = [], token, cache: _, nearCache: __, ...others }: UnstorageOptions): RingholdOptions {
-  const known = Object.entries(others).filter(([name]) => clientOptionNames.has(name))
-  // Nuxt's runtime configuration uses an empty string for a setting that is not set.
-  return { ...Object.fromEntries(known), nodes, token: token || undefined }
 }
 
 /** Returns the key prefix for the `base` option, with colons in place of slashes as in all of unstorage's keys. */

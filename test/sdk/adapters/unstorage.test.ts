@@ -1,4 +1,5 @@
 /** The client that the unstorage driver creates. test/packages tests the driver with unstorage, Nuxt and Astro. */
+import { inspect } from 'node:util'
 import { createTestFleet } from '#node/testing/test-fleet.js'
 import { ringholdDriver, type UnstorageDriver, type UnstorageOptions } from '#sdk/adapters/unstorage.js'
 import { Ringhold } from '#sdk/index.js'
@@ -14,7 +15,8 @@ root.teardown(async () => {
 const RINGHOLD_NODES = fleet.urls.join()
 
 function driverOf(t: Test, options: object = {}): UnstorageDriver {
-  const driver = ringholdDriver({ timeoutMs: 30_000, connectTimeoutMs: 30_000, ...(options as UnstorageOptions) })
+  const patient = 'cache' in options ? {} : { timeoutMs: 30_000, connectTimeoutMs: 30_000 }
+  const driver = ringholdDriver({ ...patient, ...(options as UnstorageOptions) })
   t.teardown(() => driver.dispose())
   return driver
 }
@@ -60,9 +62,26 @@ test('an option replaces its variable, and with `nodes` or `cache` no variable i
     t.equal(await driverOf(t, options).getItem('absent'), null)
 })
 
-test('with `nodes`, a wrong option throws at once', async (t) => {
-  t.throws(() => ringholdDriver({ nodes: fleet.urls, timeoutMs: -1 }), { code: 'RINGHOLD_BAD_OPTION' })
-  t.throws(() => ringholdDriver({ nodes: fleet.urls, name: 'My Shop' }), { code: 'RINGHOLD_BAD_CACHE' })
+test('a wrong option throws at once, with and without `nodes`', async (t) => {
+  for (const nodes of [fleet.urls, undefined]) {
+    t.throws(() => ringholdDriver({ nodes, timeoutMs: -1 }), { code: 'RINGHOLD_BAD_OPTION' })
+    t.throws(() => ringholdDriver({ nodes, name: 'My Shop' }), { code: 'RINGHOLD_BAD_CACHE' })
+    t.throws(() => ringholdDriver({ nodes, ttlMs: Number.NaN }), { code: 'RINGHOLD_BAD_TTL' })
+  }
+})
+
+test('`ttl` and `ttlMs` set the default TTL, and 0, Infinity, null and an empty string set none', async (t) => {
+  const rows: [options: object, minutes: number | undefined][] = [
+    [{ ttl: 3_600 }, 60],
+    [{ ttlMs: 3_600_000 }, 60],
+    ...[0, Number.POSITIVE_INFINITY, null, ''].map((ttl): [object, undefined] => [{ ttl }, undefined]),
+  ]
+  for (const [options, minutes] of rows) {
+    const driver = driverOf(t, { nodes: fleet.urls, ...options })
+    await driver.setItem('expiring', '1')
+    const { ttl } = (await driver.getMeta('expiring')) ?? {}
+    t.equal(ttl && Math.round(ttl / 60), minutes, inspect(options))
+  }
 })
 
 test("`dispose` creates no client, and ends the driver's calls unless the client is the application's", async (t) => {
@@ -86,7 +105,7 @@ test('the driver warns once of an outage if its own client fails open', async (t
     [{ failOpen: true }, null, 1],
     [{ failOpen: true, nodes }, null, 1],
     [{}, 'RINGHOLD_NO_NODES', 0],
-    [{ failOpen: true, cache: own }, null, 0],
+    [{ cache: own }, null, 0],
   ]
   for (const [options, result, warningCount] of rows) {
     const driver = driverOf(t, { ...options, timeoutMs: undefined, connectTimeoutMs: undefined })

@@ -21,7 +21,8 @@ const cache = client.cache('small')
 const tooLarge = { code: 'RINGHOLD_VALUE_TOO_LARGE' }
 
 /** Returns a cache that has only the given methods. */
-const fakeCache = (methods: object) => ({ [asOneCall]: (work: () => unknown) => work(), ...methods }) as Cache
+const fakeCache = (methods: object) =>
+  ({ [asOneCall]: (work: () => unknown) => work(), getEntry() {}, ...methods }) as unknown as Cache
 
 const keyv = new KeyvRinghold(cache)
 const bento = new BentoDriver({ cache })

@@ -286,9 +286,9 @@ const limiters: Record<string, (cache: Cache) => (at: number) => Promise<boolean
       )
   },
   '@nestjs/throttler'(cache) {
-    const storage = nestThrottlerStorage(cache, { prefix: '' })
+    const storage = nestThrottlerStorage(cache, { prefix: 'rate-' })
     return async () => {
-      const { isBlocked, totalHits } = await storage.increment('ada', windowMs, 10_000, 0, 'rate-limit')
+      const { isBlocked, totalHits } = await storage.increment('ada', windowMs, 10_000, 0, 'limit')
       // The scripted node ignores the bounds of a counter, so the test applies the limit.
       return !isBlocked && totalHits <= 100
     }
