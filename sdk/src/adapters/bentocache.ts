@@ -7,6 +7,7 @@
 import type { Cache } from '../cache-type.ts'
 import { localClears, runningClears, startingBuses, watchLateDeletes } from './bentocache-order.ts'
 import { aCache, aString, checkedOptions, checkValue, type OptionTable } from './option-checks.ts'
+import { warnAndThrowOf } from './warnings.ts'
 import { oneCall, replaceCached, untilDeleted } from './writes.ts'
 
 export { BentoBus, type BentoBusOptions, ringholdBus } from './bentocache-bus.ts'
@@ -44,10 +45,13 @@ export class BentoDriver {
   readonly type = 'l2'
   readonly #cache: Cache
   readonly #prefix: string
+  /** With an L1 layer, BentoCache hides the errors of L2. */
+  readonly #warnAndThrow: (error: unknown) => never
 
   constructor({ cache, prefix = 'bentocache' }: BentoOptions) {
     this.#cache = cache
     this.#prefix = prefix
+    this.#warnAndThrow = warnAndThrowOf('the BentoCache driver', cache.name)
     watchLateDeletes(cache)
   }
 
@@ -104,7 +108,8 @@ export class BentoDriver {
 
   /** Makes a call once the buses have subscribed. All calls wait, so that they keep their order. */
   #run<T>(call: () => Promise<T>): Promise<T> {
-    return startingBuses.size === 0 ? call() : oneCall(this.#cache, () => Promise.all(startingBuses).then(call))
+    const result = startingBuses.size === 0 ? call() : oneCall(this.#cache, () => Promise.all(startingBuses).then(call))
+    return result.catch(this.#warnAndThrow)
   }
 
   #keyOf(key: string): string {

@@ -10,6 +10,7 @@ import { EventEmitter } from 'node:events'
 import type { Cache } from '../cache-type.ts'
 import type { RingholdError } from '../protocol/index.ts'
 import { aCache, checkedOptions, checkValue, type NoOptions, type OptionTable } from './option-checks.ts'
+import { warnAndThrowOf } from './warnings.ts'
 import { type CachedItem, oneCall, replaceCached, untilDeleted } from './writes.ts'
 
 /** The maximum number of concurrent commands in one multi-key call. */
@@ -27,6 +28,8 @@ export class KeyvRinghold extends EventEmitter {
   /** Declares the Redis dialect, because Keyv 5 enables iteration only for stores whose dialect it knows. */
   opts: Record<string, unknown> = { dialect: 'redis', url: '' }
   readonly #cache: Cache
+  /** Keyv 5 and cache-manager hide the errors of a store. */
+  readonly #warnAndThrow: (error: unknown) => never
   #isKeyv6 = false
 
   constructor(cache: Cache, options: NoOptions = {}) {
@@ -34,6 +37,7 @@ export class KeyvRinghold extends EventEmitter {
     checkValue(cache, aCache, 'KeyvRinghold')
     checkedOptions(options, optionTable)
     this.#cache = cache
+    this.#warnAndThrow = warnAndThrowOf('the Keyv adapter', cache.name)
   }
 
   /**
@@ -49,16 +53,16 @@ export class KeyvRinghold extends EventEmitter {
 
   // biome-ignore lint/suspicious/noExplicitAny: Keyv 5 and 6 declare different types for stored values
   get(key: string): Promise<any> {
-    return this.#cache.get(this.#storedKey(key))
+    return this.#cache.get(this.#storedKey(key)).catch(this.#warnAndThrow)
   }
 
   // biome-ignore lint/suspicious/noExplicitAny: Keyv 5 and 6 declare different types for stored values
   getMany(keys: string[]): Promise<any[]> {
-    return this.#cache.getMany(keys.map((key) => this.#storedKey(key)))
+    return this.#cache.getMany(keys.map((key) => this.#storedKey(key))).catch(this.#warnAndThrow)
   }
 
   has(key: string): Promise<boolean> {
-    return this.#cache.has(this.#storedKey(key))
+    return this.#cache.has(this.#storedKey(key)).catch(this.#warnAndThrow)
   }
 
   hasMany(keys: string[]): Promise<boolean[]> {
@@ -66,7 +70,7 @@ export class KeyvRinghold extends EventEmitter {
   }
 
   set(key: string, value: unknown, ttl?: number): Promise<boolean> {
-    return replaceCached(this.#cache, { key: this.#storedKey(key), value, ttl })
+    return replaceCached(this.#cache, { key: this.#storedKey(key), value, ttl }).catch(this.#warnAndThrow)
   }
 
   setMany(entries: readonly CachedItem[]): Promise<boolean[]> {
@@ -74,7 +78,7 @@ export class KeyvRinghold extends EventEmitter {
   }
 
   delete(key: string): Promise<boolean> {
-    return this.#cache.delete(this.#storedKey(key), untilDeleted)
+    return this.#cache.delete(this.#storedKey(key), untilDeleted).catch(this.#warnAndThrow)
   }
 
   /**
@@ -100,7 +104,7 @@ export class KeyvRinghold extends EventEmitter {
   }
 
   clear(): Promise<void> {
-    return this.#cache.clear(this.#within(this.namespace))
+    return this.#cache.clear(this.#within(this.namespace)).catch(this.#warnAndThrow)
   }
 
   async *iterator(namespace?: string): AsyncGenerator<[string, unknown]> {
