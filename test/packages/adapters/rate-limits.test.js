@@ -10,7 +10,7 @@ import Fastify from 'fastify'
 import * as flexible from 'rate-limiter-flexible'
 import { expect, test, vi } from 'vitest'
 import { compare, longDurationsMs, oddKeys } from './comparison.js'
-import { emptyCache, serve } from './support.js'
+import { all, emptyCache, serve } from './support.js'
 
 const minute = 60_000
 
@@ -45,6 +45,49 @@ test.each([{}, { continueExceeding: true }, { exponentialBackoff: true }])(
     await app.close()
   },
 )
+
+/** Each policy differs from the first in its limit or its window. */
+const policies = [
+  [1, minute],
+  [2, minute],
+  [1, 2 * minute],
+  [() => 1, minute],
+]
+
+test('limiters of express-rate-limit share their counters only with an equal policy or prefix', async () => {
+  const cache = emptyCache()
+  const app = express()
+  const add = (path, [limit, windowMs], options) => {
+    const store = expressRateLimitStore(cache, options)
+    app.get(path, rateLimit({ limit, windowMs, store, keyGenerator: () => 'ada' }), (_, response) => response.end())
+  }
+  for (const [at, policy] of [...policies, [1, minute], [() => 1, minute]].entries()) add(`/${at}`, policy)
+  for (const at of [6, 7]) add(`/${at}`, [1, at * minute], { prefix: 'own:' })
+  const url = await serve(app)
+  const statuses = []
+  for (const at of [0, 1, 1, 2, 3, 4, 5, 6, 7]) statuses.push((await fetch(`${url}/${at}`)).status)
+  expect(statuses).toEqual([200, 200, 200, 200, 200, 429, 429, 200, 429])
+  expect((await all(cache.keys())).sort()).toEqual([
+    'own:ada',
+    ...['1/120000', '1/60000', '2/60000', 'dynamic/60000'].map((policy) => `rate-limit:${policy}:ada`),
+  ])
+})
+
+test("limiters from Fastify's decorators share their counters only with an equal policy", async () => {
+  const cache = emptyCache()
+  const app = Fastify()
+  const store = fastifyRateLimitStore(cache)
+  await app.register(fastifyRateLimit, { global: false, store, keyGenerator: () => 'ada' })
+  for (const [at, [max, timeWindow]] of [...policies, [1, () => minute], [1, '1 minute']].entries())
+    app.get(`/${at}`, { preHandler: app.rateLimit({ max, timeWindow }) }, async () => '')
+  app.get('/global', { preHandler: app.rateLimit() }, async () => '')
+  app.get('/route', { config: { rateLimit: { max: 1 } } }, async () => '')
+  const statuses = []
+  for (const at of [0, 1, 1, 2, 3, 4, 5, 'global', 'route']) statuses.push((await app.inject(`/${at}`)).statusCode)
+  expect(statuses).toEqual([200, 200, 200, 200, 200, 200, 429, 200, 200])
+  expect(await cache.getMany(['rate-limit:ada', 'rate-limit:GET/route-ada'])).toEqual([1, 1])
+  await app.close()
+})
 
 test('rate-limiter-flexible', async () => {
   const RateLimiterRinghold = flexibleRateLimiter(emptyCache(), flexible)

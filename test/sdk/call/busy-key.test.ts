@@ -263,7 +263,7 @@ const limiters: Record<string, (cache: Cache) => (at: number) => Promise<boolean
     return async (at) => (await limiter.consume('ada', { cost: 1 + (at % 3) })).allowed
   },
   'express-rate-limit'(cache) {
-    const store = expressRateLimitStore(cache)
+    const store = expressRateLimitStore(cache, { prefix: 'rate-limit:' })
     store.init({ windowMs, skipFailedRequests: true })
     return async () => {
       const isAllowed = (await store.increment('ada')).totalHits <= 100
@@ -402,7 +402,7 @@ test('the denial of a busy key starts no block in rate-limiter-flexible', async 
 
 test('denials whose refunds never come do not swallow a later refund in express-rate-limit', async (t) => {
   const run = await withShortBatches({ failOpen: true })
-  const store = expressRateLimitStore(run.client)
+  const store = expressRateLimitStore(run.client, { prefix: 'rate-limit:' })
   store.init({ windowMs, skipFailedRequests: true })
   const flood = await floodWith(run, () => store.increment('ada'))
   t.ok(flood.some(({ value }) => value?.totalHits === Number.MAX_SAFE_INTEGER))
