@@ -2,14 +2,17 @@
 import type { Ringhold } from '../client.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { optional } from '../pubsub/adapter-access.ts'
-import { lateDeleteListeners, localClears, runningClears, startingBuses } from './bentocache-order.ts'
+import { lateDeleteListeners, localClears, runningClears, startingBuses, storePrefixes } from './bentocache-order.ts'
 import { GapMarkers, keepSubscribed } from './channels.ts'
 import { aClient, aString, checkedOptions, checkValue, type OptionTable } from './option-checks.ts'
 import { warningsOf } from './warnings.ts'
 
 export interface BentoBusOptions {
   readonly client: Ringhold
-  /** The `prefix` of the BentoCache store, which the bus needs to clear its L1 layer. Default: 'bentocache'. */
+  /**
+   * The `prefix` of the BentoCache store, which the bus needs to clear its L1 layer. Pass it only if the store's L2 layer
+   * is not `ringholdDriver`, from which the bus learns it. Default: 'bentocache'.
+   */
   readonly prefix?: string | undefined
   /** BentoCache's own settings for messages that could not be published. */
   readonly retryQueue?: {
@@ -42,6 +45,7 @@ interface Envelope {
 }
 
 const contentType = 'application/json'
+const defaultPrefix = 'bentocache'
 
 /** Implements the `Transport` interface of @boringnode/bus. */
 export class BentoBus {
@@ -55,10 +59,10 @@ export class BentoBus {
   #id = ''
   #onReconnect: (() => void) | undefined
 
-  constructor({ client, prefix = 'bentocache' }: BentoBusOptions) {
+  constructor({ client, prefix = defaultPrefix }: BentoBusOptions) {
     this.#client = client
     this.#markers = new GapMarkers(client, contentType)
-    this.#prefix = prefix.replace(/:+$/, '')
+    this.#prefix = namespaceOf(prefix)
   }
 
   setId(id: string): this {
@@ -106,12 +110,21 @@ export class BentoBus {
     }
     this.#receivers.set(channel, apply)
     lateDeleteListeners.add(this.#onLateDelete)
+    // The bus cannot tell which of the prefixes is its store's, but BentoCache ignores a clear of any other.
+    const clearStore = () => {
+      const namespaces = new Set([this.#prefix, ...Array.from(storePrefixes, namespaceOf)])
+      return Promise.all(Array.from(namespaces, (namespace) => apply(clearOf(namespace))))
+    }
     // Any entry may have been invalidated during a gap.
     const onGap = () => {
       this.#onReconnect?.()
-      return apply(clearOf(this.#prefix))
+      return clearStore()
     }
-    const receive = ({ value }: { value: Envelope }) => value.busId === this.#id || apply(value.payload)
+    const receive = ({ value: { busId, payload } }: { value: Envelope }) => {
+      if (busId === this.#id) return undefined
+      // A bus without the option `prefix` uses the default one in its gap markers.
+      return isClear(payload) && payload.namespace === defaultPrefix ? clearStore() : apply(payload)
+    }
     const handlers = new Map([[channel, receive]])
     const started = keepSubscribed(this.#client, { handlers, signal: abort.signal, onGap, warn: this.#warn })
     startingBuses.add(started)
@@ -154,6 +167,11 @@ function clearOf(namespace: string | undefined): object {
   return { type: 'clear', keys: [], namespace }
 }
 
-function isClear(payload: unknown): boolean {
+/** Returns the name that BentoCache gives a store with this prefix in its messages. */
+function namespaceOf(prefix: string): string {
+  return prefix.replace(/:+$/, '')
+}
+
+function isClear(payload: unknown): payload is { readonly namespace?: string } {
   return (payload as { type?: unknown } | undefined)?.type === 'clear'
 }

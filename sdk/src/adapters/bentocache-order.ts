@@ -21,6 +21,9 @@ export const localClears = { count: 0 }
 /** The buses' listeners for a driver's delete that has succeeded only after BentoCache announced it. */
 export const lateDeleteListeners = new Set<() => void>()
 
+/** The prefixes of the drivers' stores. BentoCache gives a store's prefix to its driver, but not to its bus. */
+export const storePrefixes = new Set<string>()
+
 const driverCaches = new Set<string>()
 
 /** Reports the late deletes of a driver's cache to the buses, which may use another client. */

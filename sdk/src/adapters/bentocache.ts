@@ -5,7 +5,7 @@
  *      new BentoCache({ default: 'both', stores: { both: bentostore().useL2Layer(l2) } })
  */
 import type { Cache } from '../cache-type.ts'
-import { localClears, runningClears, startingBuses, watchLateDeletes } from './bentocache-order.ts'
+import { localClears, runningClears, startingBuses, storePrefixes, watchLateDeletes } from './bentocache-order.ts'
 import { aCache, aString, checkedOptions, checkValue, type OptionTable } from './option-checks.ts'
 import { warnAndThrowOf } from './warnings.ts'
 import { oneCall, replaceCached, untilDeleted } from './writes.ts'
@@ -31,11 +31,14 @@ export function ringholdDriver(options: BentoOptions): {
   options: BentoOptions
   factory: (config: Partial<BentoOptions>) => BentoDriver
 } {
-  const checked = checkedOptions(options, optionTable)
-  checkValue(checked.cache, aCache, 'ringholdDriver', '`cache`')
-  const factory = ({ cache = checked.cache, prefix = checked.prefix }: Partial<BentoOptions> = {}): BentoDriver =>
-    new BentoDriver({ cache, prefix })
-  return { options: checked, factory }
+  const { prefix: own, ...passed } = checkedOptions(options, optionTable)
+  checkValue(passed.cache, aCache, 'ringholdDriver', '`cache`')
+  function factory({ cache = passed.cache, prefix }: Partial<BentoOptions> = {}): BentoDriver {
+    if (prefix !== undefined) storePrefixes.add(prefix)
+    return new BentoDriver({ cache, prefix: own ?? prefix })
+  }
+  // BentoCache passes these options to the factory, where the driver's own prefix would hide the store's.
+  return { options: passed, factory }
 }
 
 /** The most reads for one `get`, so that a steady stream of clears cannot hold it up. */

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { pipeline } from 'node:stream'
 import { promisify } from 'node:util'
-import { Ringhold } from '@ringhold/sdk'
+import { Ringhold, RingholdError } from '@ringhold/sdk'
 import { ringholdBus, ringholdDriver } from '@ringhold/sdk/bentocache'
 import { ringholdPlugin } from '@ringhold/sdk/fastify'
 import { KeyvRinghold } from '@ringhold/sdk/keyv'
@@ -20,7 +20,7 @@ import { Keyv as Keyv6 } from 'keyv6'
 import * as flexible from 'rate-limiter-flexible'
 import { createStorage } from 'unstorage'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { client, emptyCache, nodes } from './support.js'
+import { all, client, emptyCache, nodes } from './support.js'
 
 const patience = { timeout: 50_000, interval: 10 }
 
@@ -110,4 +110,29 @@ test('BentoCache does not keep a reply that a clear has overtaken', async () => 
   vi.spyOn(cache, 'get').mockImplementationOnce((key) => cache.get(key).finally(() => reader.clear()))
   await reader.get({ key: 'lamp' })
   expect(await reader.get({ key: 'lamp' })).toBe(undefined)
+})
+
+test.each([
+  ['the store', { prefix: 'shop:' }, {}, {}],
+  ['the store and the driver', { prefix: 'blog' }, { prefix: 'own' }, {}],
+  ['the store and the bus', { prefix: 'news' }, {}, { prefix: 'news' }],
+])("BentoCache's memory is cleared after a lost message, with a prefix on %s", async (_, store, driver, bus) => {
+  const cache = emptyCache()
+  const failing = new Ringhold({ nodes, timeoutMs: 30_000 })
+  onTestFinished(() => failing.close())
+  const [writer, reader] = [failing, client].map((own) => {
+    const layers = bentostore(store)
+      .useL1Layer(memoryDriver())
+      .useL2Layer(ringholdDriver({ cache, ...driver }))
+      .useBus(ringholdBus({ client: own, ...bus, retryQueue: { enabled: false } }))
+    const bento = new BentoCache({ default: cache.name, stores: { [cache.name]: layers } })
+    onTestFinished(() => bento.disconnectAll())
+    return bento.namespace('prices')
+  })
+  await writer.set({ key: 'lamp', value: 35, skipBusNotify: true })
+  expect(await reader.get({ key: 'lamp' })).toBe(35)
+  expect(await all(cache.keys())).toEqual([`${driver.prefix ?? store.prefix}:prices:lamp`])
+  vi.spyOn(failing, 'publish').mockRejectedValueOnce(new RingholdError('RINGHOLD_QUEUE_FULL'))
+  await writer.set({ key: 'lamp', value: 40 })
+  await expect.poll(() => reader.get({ key: 'lamp' }), patience).toBe(40)
 })
