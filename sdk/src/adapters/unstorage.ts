@@ -10,7 +10,17 @@ import { Ringhold } from '../index.ts'
 import type { RingholdOptions } from '../options.ts'
 import { badOption } from '../protocol/bad-option.ts'
 import { RingholdError } from '../protocol/index.ts'
-import { aCache, anyValue, aString, checkedOptions, clientRules, connectionAdvice, type OptionTable, sameAdvice } from './option-checks.ts'
+import {
+  aCache,
+  anyValue,
+  aString,
+  checkedOptions,
+  clientRules,
+  connectionAdvice,
+  type OptionTable,
+  sameAdvice,
+} from './option-checks.ts'
+import { VersionHeader } from './unstorage-versions.ts'
 import { warningsOf } from './warnings.ts'
 import { replaceCached } from './writes.ts'
 
@@ -29,6 +39,11 @@ export interface UnstorageOptions extends Omit<RingholdOptions, 'nodes' | 'cache
   readonly name?: string | undefined
   /** The TTL in seconds for items that are stored without `ttl`. Default: no expiry. */
   readonly ttl?: number | undefined
+  /**
+   * Marks the stored items, for example with a build's ID. Reads treat the items of other versions as missing, whereas
+   * listing, removing and clearing cover all versions. Default: none.
+   */
+  readonly version?: string | undefined
 }
 
 const optionTable: OptionTable = {
@@ -36,6 +51,7 @@ const optionTable: OptionTable = {
   rules: {
     name: aString,
     base: aString,
+    version: aString,
     ttl: { expected: 'a number of seconds of at least 0', accepts: (value) => typeof value === 'number' && value >= 0 },
     ...clientRules,
     cache: { ...aCache, expected: `${aCache.expected} (for a cache's name, use \`name\`)` },
@@ -70,23 +86,34 @@ export interface UnstorageDriver {
 }
 
 export function ringholdDriver(options: UnstorageOptions = {}): UnstorageDriver {
-  const { base, ttl, driver: _, ...connection } = checkedDriverOptions(options)
+  const { base, ttl, version, driver: _, ...connection } = checkedDriverOptions(options)
   const { cache, close } = sourceOf(connection)
   const prefix = prefixOf(base)
-  const set = async (key: string, value: unknown, item?: ItemOptions) => {
+  const header = version === undefined ? undefined : new VersionHeader(version, connection.codec)
+  const itemOf = (stored: unknown) => (header ? header.remove(stored) : stored) as StorageValue | undefined
+  async function set(key: string, given: unknown, item?: ItemOptions): Promise<void> {
+    let value = given
+    try {
+      if (header) value = header.add(given)
+    } catch (error) {
+      // Like every refused write, this one must not leave the old value.
+      await cache().delete(prefix + key)
+      throw error
+    }
     await replaceCached(cache(), { key: prefix + key, value, ttl: item?.ttl ?? ttl }, 1_000)
   }
-  const get = async (key: string) => (await cache().get<StorageValue>(prefix + key)) ?? null
+  const read = async (key: string) => itemOf(await cache().get(prefix + key))
+  const get = async (key: string) => (await read(key)) ?? null
   const within = (base = '') => (prefix + base === '' ? {} : { prefix: prefix + base })
   return {
     name: 'ringhold',
     options,
     getInstance: cache,
-    hasItem: async (key) => cache().has(prefix + key),
+    hasItem: async (key) => (header ? (await read(key)) !== undefined : cache().has(prefix + key)),
     getItem: get,
     async getItems(items) {
-      const values = await cache().getMany<StorageValue>(items.map(({ key }) => prefix + key))
-      return items.map(({ key }, at) => ({ key, value: values[at] ?? null }))
+      const values = await cache().getMany(items.map(({ key }) => prefix + key))
+      return items.map(({ key }, at) => ({ key, value: itemOf(values[at]) ?? null }))
     },
     getItemRaw: get,
     setItem: set,
@@ -96,7 +123,8 @@ export function ringholdDriver(options: UnstorageOptions = {}): UnstorageDriver 
     },
     async getMeta(key) {
       const entry = await cache().getEntry(prefix + key)
-      return entry ? { ...(entry.ttlMs !== undefined && { ttl: entry.ttlMs / 1_000 }) } : null
+      if (entry === undefined || itemOf(entry.value) === undefined) return null
+      return entry.ttlMs === undefined ? {} : { ttl: entry.ttlMs / 1_000 }
     },
     async getKeys(base) {
       const keys: string[] = []
@@ -113,7 +141,8 @@ function checkedDriverOptions(options: UnstorageOptions): UnstorageOptions & { r
   const isObject = typeof options === 'object' && options !== null && !Array.isArray(options)
   const given = isObject ? Object.fromEntries(Object.entries(options).filter(([, value]) => value !== null)) : options
   const checked: UnstorageOptions = checkedOptions(given, optionTable)
-  if (checked.ttl && checked.ttlMs !== undefined) throw badOption('`ttl` and `ttlMs` both set the default TTL; remove one of the two')
+  if (checked.ttl && checked.ttlMs !== undefined)
+    throw badOption('`ttl` and `ttlMs` both set the default TTL; remove one of the two')
   return checked
 }
 
@@ -129,7 +158,9 @@ function sourceOf({ cache: given, ...options }: UnstorageOptions): CacheSource {
   if (given) {
     const [unused] = Object.keys(options)
     if (unused === undefined) return { cache: () => given, close: async () => {} }
-    throw badOption(`\`${unused}\` has no effect on an existing \`cache\`; set it where you create that cache or its client`)
+    throw badOption(
+      `\`${unused}\` has no effect on an existing \`cache\`; set it where you create that cache or its client`,
+    )
   }
   const { nodes = [], name = 'unstorage', nearCache, ttlMs, ...others } = options
   const hasNodes = [nodes].flat().some((address) => String(address ?? '').trim() !== '')

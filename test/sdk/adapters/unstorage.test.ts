@@ -1,8 +1,8 @@
-/** The client that the unstorage driver creates. test/packages tests the driver with unstorage, Nuxt and Astro. */
+/** The unstorage driver's client and options. test/packages tests the driver with unstorage, Nuxt and Astro. */
 import { inspect } from 'node:util'
 import { createTestFleet } from '#node/testing/test-fleet.js'
 import { ringholdDriver, type UnstorageDriver, type UnstorageOptions } from '#sdk/adapters/unstorage.js'
-import { Ringhold } from '#sdk/index.js'
+import { json, Ringhold } from '#sdk/index.js'
 import { freePorts } from '#support/free-ports.js'
 import root, { type Test, test } from '#tap'
 
@@ -114,5 +114,63 @@ test('the driver warns once of an outage if its own client fails open', async (t
     const messages = warnings().map(({ args }) => args[0])
     t.equal(messages.length, warningCount)
     t.match(messages, expected)
+  }
+})
+
+test('reads see only their own version, whereas listing, removing and clearing cover all', async (t) => {
+  const cache = client.cache('versions')
+  const [one, two, none] = ['1', '1"\n', undefined].map((version) => driverOf(t, { cache, version })) as [
+    UnstorageDriver,
+    UnstorageDriver,
+    UnstorageDriver,
+  ]
+  const readsOf = async (driver: UnstorageDriver, key: string) => [
+    ...(await Promise.all([driver.getItem(key), driver.getItemRaw(key), driver.hasItem(key), driver.getMeta(key)])),
+    await driver.getItems([{ key }]),
+  ]
+  const values = [
+    '',
+    'text\n',
+    'é'.repeat(2_000),
+    Buffer.from([10, 255]),
+    new Uint8Array([10]),
+    0,
+    null,
+    { at: new Date(1) },
+  ]
+  for (const value of values) {
+    for (const writer of [none, two, one]) {
+      await writer.setItemRaw('k', value)
+      const expected =
+        writer === one
+          ? [value, value, true, {}, [{ key: 'k', value }]]
+          : [null, null, false, null, [{ key: 'k', value: null }]]
+      t.strictSame(await readsOf(one, 'k'), expected, inspect(value).slice(0, 30))
+    }
+  }
+  await none.setItem('plain', 'text')
+  await one.setItem('page', 'text')
+  t.strictSame(await cache.getMany(['plain', 'page']), ['text', 'ringhold-version "1"\ntext'], 'the stored form')
+  t.equal(
+    `${await cache.get('k')}`,
+    'ringhold-version "1"\napplication/vnd.ringhold+json\n{"at":{"$date":"1970-01-01T00:00:00.001Z"}}',
+  )
+  t.strictSame((await two.getKeys('')).sort(), ['k', 'page', 'plain'])
+  await two.removeItem('page')
+  t.equal(await one.getItem('page'), null)
+  await two.clear('')
+  t.equal(await cache.count(), 0)
+})
+
+test('with a version, a refused value deletes the key, and the options `codec` and `valueBytesMax` apply', async (t) => {
+  const driver = driverOf(t, { nodes: fleet.urls, version: '1', codec: json, valueBytesMax: 100 })
+  for (const [value, code] of [
+    [new ArrayBuffer(1), 'RINGHOLD_BAD_VALUE'],
+    [Buffer.alloc(100), 'RINGHOLD_VALUE_TOO_LARGE'],
+  ] as const) {
+    await driver.setItemRaw('refused', [new Date(0)])
+    t.strictSame(await driver.getItemRaw('refused'), ['1970-01-01T00:00:00.000Z'])
+    await t.rejects(driver.setItemRaw('refused', value), { code })
+    t.equal(await driver.hasItem('refused'), false)
   }
 })
