@@ -30,6 +30,7 @@ export const npmProjects = {
   next: { folder: 'test/packages/next', workspaces: [sdk] },
   'next-15': { folder: 'test/packages/next-15', workspaces: [sdk] },
   'next-site': { folder: 'test/packages/next-site', workspaces: [sdk] },
+  nitro: { folder: 'test/packages/nitro', workspaces: [sdk] },
   nuxt: { folder: 'test/packages/nuxt', workspaces: [sdk] },
   recipes: { folder: 'test/packages/recipes', workspaces: [sdk] },
   'redis-clients': { folder: 'test/redis/clients', workspaces: [] },

@@ -1,4 +1,4 @@
-/** Runs the manual's recipes for Better Auth and Auth.js with the real libraries. */
+/** Runs the manual's recipe for Better Auth with the real library. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { test } from '#tap'
@@ -6,15 +6,14 @@ import { FreshFolder } from './fresh-folder.ts'
 import { writePrintedFile } from './printed-files.ts'
 
 const folder = await FreshFolder.with(t, 'auth')
-const recipes = ['auth-storage.ts', 'auth-adapter.ts']
 
 const resultOf = async (program: string) => JSON.parse(/^\{.*/m.exec(await folder.run(`node ${program}`))?.[0] ?? '')
 
-test('the recipes match the types of the libraries', async (t) => {
-  for (const recipe of recipes) writePrintedFile(folder.path, recipe)
+test('the recipe matches the types of the library', async (t) => {
+  writePrintedFile(folder.path, 'auth-storage.ts')
   writeFileSync(join(folder.path, 'client.d.ts'), "declare const client: import('@ringhold/sdk').Ringhold")
   const settings = '--strict --skipLibCheck --module nodenext --target es2022'
-  t.equal(await folder.run(`tsc ${settings} client.d.ts ${recipes.join(' ')}`), '')
+  t.equal(await folder.run(`tsc ${settings} client.d.ts auth-storage.ts`), '')
 })
 
 test('Better Auth shares sessions, codes and rate limits, and a TTL of 0 deletes a key', async (t) => {
@@ -29,11 +28,14 @@ test('Better Auth shares sessions, codes and rate limits, and a TTL of 0 deletes
   })
 })
 
-test('Auth.js logs in with a link that works once, and logs out', async (t) => {
-  t.strictSame(await resultOf('auth-js.js'), {
-    user: 'ada@example.com',
-    isStored: true,
-    secondUse: 'Verification',
-    afterLogout: [null, false],
+test("a session is valid only while its user's list names it, and concurrent changes of that list add up", async (t) => {
+  t.strictSame(await resultOf('session-lists.js'), {
+    concurrentLogins: [true, true, true, true],
+    afterRevokingOthers: { valid: [true, false, false, false], listed: 1 },
+    afterLosingTheList: false,
+    afterAnotherLogin: [false, true],
+    loginDuringLogout: [false, true],
+    afterRevokingAll: false,
+    merged: { items: [['long', 2]], outlastsIt: true },
   })
 })

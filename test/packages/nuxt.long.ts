@@ -1,16 +1,17 @@
-/** Runs the manual's recipe for Nuxt with two real builds, through a deploy, a rollback and an outage. */
-import { readFileSync, writeFileSync } from 'node:fs'
+/** Runs the manual's recipes for Nuxt with real builds, through a deploy, a purge, a rollback and an outage. */
+import { mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createTestFleet } from '#node/testing/test-fleet.js'
 import { Ringhold } from '#sdk/index.js'
 import { until } from '#support/until.js'
 import t, { type Test, test } from '#tap'
+import { root } from '../lockfiles/projects.ts'
 import { FreshFolder } from './fresh-folder.ts'
 import { writePrintedFile } from './printed-files.ts'
 import { build, buildSecrets, deploy, filesWith, type SiteServer, serve } from './site-processes.ts'
 
-const { path: project } = await FreshFolder.with(t, 'nuxt')
-writePrintedFile(project, 'server/plugins/ringhold.ts')
+const { path: project, node } = await FreshFolder.with(t, 'nuxt')
+for (const recipe of ['server/plugins/ringhold.ts', 'server/utils/purge.ts']) writePrintedFile(project, recipe)
 const nuxt = 'node_modules/nuxt/bin/nuxt.mjs'
 
 /** Requests a page, checks that it shows a text and that its scripts load, and returns its HTML. */
@@ -28,7 +29,7 @@ async function item({ url }: SiteServer, path: string, body?: string): Promise<s
   return reply.ok ? reply.text() : reply.status
 }
 
-test('a site is built without a fleet, and survives a deploy, a rollback and an outage', async (t) => {
+test('a site is built without a fleet, and survives a deploy, a purge, a rollback and an outage', async (t) => {
   const logs = [await build(t, project, [nuxt, 'build'])]
   const first = deploy(t, join(project, '.output'))
   const page = join(project, 'app/app.vue')
@@ -56,15 +57,30 @@ test('a site is built without a fleet, and survives a deploy, a rollback and an 
     t.equal(await item(two, path), 'stored', `two servers share ${path}`)
   }
 
+  const keysOf = async (name: string) => {
+    const keys: string[] = []
+    for await (const key of pages.keys()) if (key.includes(`:${name}`)) keys.push(key)
+    return keys
+  }
+  const withdrawn = await visit(t, one, '/products/9', 'first build')
+  const kept = await visit(t, one, '/products/90', 'first build')
+  for (const path of ['/products/9?utm=mail', '/products/9/_payload.json']) await (await fetch(one.url + path)).text()
+  await until(async () => (await keysOf('products9')).length === 4, 'the products are stored')
+
   await one.stop()
   const deployed = await start(second)
   await visit(t, deployed, '/shop', 'second build')
   t.equal(await item(deployed, 'sessions/ada'), 'stored', 'a session survives a deploy')
-  t.equal(await visit(t, two, '/shop', 'first build'), cached, 'the old build keeps its page during the deploy')
+  await visit(t, two, '/shop', 'first build')
+  await visit(t, deployed, '/shop', 'second build')
+  t.equal((await fetch(`${deployed.url}/purge?path=/products/9`)).status, 204)
+  t.match(await keysOf('products9'), { length: 1, 0: /:products90\./ }, "the purge removes the other build's page")
 
   await two.stop()
   const rolledBack = await start(first)
-  t.equal(await visit(t, rolledBack, '/shop', 'first build'), cached, 'a rollback finds its page')
+  await visit(t, rolledBack, '/shop', 'first build')
+  t.not(await visit(t, rolledBack, '/products/9', 'first build'), withdrawn, 'a purged page does not return')
+  t.equal(await visit(t, rolledBack, '/products/90', 'first build'), kept, 'a rollback finds its other pages')
   t.equal(await item(rolledBack, 'sessions/ada'), 'stored', 'a session survives a rollback')
   for (const cache of [pages, client.cache('shop-sessions')])
     for await (const key of cache.keys()) t.ok((await cache.getEntry(key))?.ttlMs, `${key} expires`)
@@ -83,4 +99,20 @@ test('`nuxt dev` needs no variable', async (t) => {
   await visit(t, server, '/shop', 'second build')
   t.equal(await item(server, 'sessions/ada', 'stored'), 'stored')
   t.notMatch(server.log(), /RINGHOLD_|RingholdWarning/)
+})
+
+test("with the manual's setting, a copy of the output finds an SDK that was installed from a git URL", async (t) => {
+  // npm installs the repository as the package `ringhold`, and links the SDK to its folder there.
+  const [link, repository] = [join(project, 'node_modules/@ringhold/sdk'), join(project, 'node_modules/ringhold')]
+  mkdirSync(repository)
+  writeFileSync(join(repository, 'package.json'), readFileSync(join(root, 'package.json')))
+  renameSync(link, join(repository, 'sdk'))
+  symlinkSync('../ringhold/sdk', link)
+  rmSync(join(project, 'nuxt.config.js'))
+  writePrintedFile(project, 'nuxt.config.ts')
+  await build(t, project, [nuxt, 'build'])
+  const server = await serve(t, deploy(t, join(project, '.output')), ['server/index.mjs'], { RINGHOLD_NODES: node })
+  await item(server, 'sessions/ada', 'stored')
+  await using client = await Ringhold.connect({ nodes: node, timeoutMs: 30_000 })
+  t.equal(await client.cache('shop-sessions').get('ada'), 'stored')
 })

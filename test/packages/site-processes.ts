@@ -1,4 +1,4 @@
-/** Builds and serves a site of Nuxt or Astro. Both need a newer Node.js than the tests do, so they get the image's. */
+/** Builds and serves a site of Nuxt, Nitro or Astro. They need a newer Node.js than the tests do, so they get the image's. */
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'

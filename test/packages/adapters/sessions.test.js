@@ -8,9 +8,10 @@ import express from 'express'
 import session from 'express-session'
 import fc from 'fast-check'
 import Fastify from 'fastify'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { compare, longDurationsMs, oddKeys } from './comparison.js'
-import { all, Browser, emptyCache, serve } from './support.js'
+import { endOtherSessions } from './end-other-sessions.ts'
+import { all, Browser, client, emptyCache, serve } from './support.js'
 
 /** The lifetime of the session cookie in milliseconds. */
 const maxAge = 60_000
@@ -154,6 +155,30 @@ test.each(Object.keys(applications))(
     slow.emit('finish')
     expect(await slowReply).toEqual({ user: 'ada' })
     expect(await users()).toEqual([undefined, undefined, 'bob', ''])
+  },
+)
+
+test.each(Object.keys(applications))(
+  "with %s, the manual's password change keeps only its own device",
+  async (library) => {
+    vi.stubGlobal('client', client)
+    async function handle(request) {
+      if (request.url === '/login') request.session.userId = 'ada'
+      if (request.url === '/password') await endOtherSessions(request, 'ada')
+      return [request.session.userId ?? 'nobody']
+    }
+    const url = await applications[library](client.cache('sessions'), handle, ({ userId }) =>
+      userId ? [`user:${userId}`] : [],
+    )
+    const [here, there] = [new Browser(url), new Browser(url)]
+    for (const browser of [here, there]) await browser.ask('/login')
+    const users = async (...browsers) => (await Promise.all(browsers.map((browser) => browser.ask('/')))).flat()
+    const thief = here.copy()
+    expect(await users(here, there, thief)).toEqual(['ada', 'ada', 'ada'])
+    expect(await here.ask('/password')).toEqual(['ada'])
+    expect(await users(here, there, thief)).toEqual(['ada', 'nobody', 'nobody'])
+    await client.cache('sessions').invalidateTag('user:ada')
+    expect(await users(here)).toEqual(['nobody'])
   },
 )
 

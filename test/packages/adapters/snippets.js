@@ -21,7 +21,7 @@ const assumed = `
   declare const secret: string, token: string, ca: string`
 
 /** Matches the recipes for libraries that are not installed here. Their own tests in test/packages run them. */
-const testedElsewhere = /defineNitroPlugin|from '(astro\/|better-auth|@auth\/)/
+const testedElsewhere = /defineNuxtConfig|useStorage\(|from '(astro\/|better-auth|nitro')/
 
 function write(path, text) {
   mkdirSync(dirname(path), { recursive: true })

@@ -35,6 +35,13 @@ export class Browser {
     this.#url = url
   }
 
+  /** Returns another browser with the current cookie. */
+  copy() {
+    const copy = new Browser(this.#url)
+    copy.#cookie = this.#cookie
+    return copy
+  }
+
   async ask(path) {
     const response = await fetch(this.#url + path, { headers: { cookie: this.#cookie } })
     this.#cookie = response.headers.get('set-cookie')?.split(';')[0] ?? this.#cookie

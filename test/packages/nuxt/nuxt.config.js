@@ -4,6 +4,7 @@ export default defineNuxtConfig({
   sourcemap: false,
   routeRules: {
     '/shop': { swr: 3600 },
+    '/products/**': { swr: 3600 },
     '/about': { prerender: true },
     '/api/sessions/guest': { prerender: true },
   },

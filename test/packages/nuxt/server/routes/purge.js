@@ -1,0 +1,1 @@
+export default defineEventHandler((event) => purgePage(getQuery(event).path))
