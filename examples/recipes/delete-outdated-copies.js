@@ -1,4 +1,4 @@
-// Step 3 of docs/migrating-from-redis.md#move-to-another-fleet. Deletes every entry of one cache in the new fleet that
+// Step 3 of move-to-another-fleet.md. Deletes every entry of one cache in the new fleet that
 // differs from the old fleet's.
 import { isDeepStrictEqual } from 'node:util'
 import { Ringhold } from '@ringhold/sdk'

@@ -1,4 +1,4 @@
-// From step 1 to step 4 of docs/migrating-from-redis.md#move-to-another-fleet, the application calls functions like
+// From step 1 to step 4 of move-to-another-fleet.md, the application calls functions like
 // these instead of a client's methods. `source` is its client of the old fleet, and `target` is its client of the new
 // one.
 //

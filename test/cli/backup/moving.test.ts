@@ -1,5 +1,5 @@
 /**
- * Follows "Move to another fleet" of docs/migrating-from-redis.md with its commands and its script, while two instances
+ * Follows examples/recipes/move-to-another-fleet.md with its commands and its script, while two instances
  * of an application keep writing, deleting and invalidating.
  */
 import { readFileSync } from 'node:fs'
@@ -13,14 +13,12 @@ import t, { type Test, test } from '#tap'
 import { called, stateFolder } from '../ringhold.ts'
 import { fleetOf } from './backup-fleet.ts'
 
-const guide = readFileSync(new URL('../../../../docs/migrating-from-redis.md', import.meta.url), 'utf8')
-const section = guide.split('## Move to another fleet\n')[1] ?? ''
-const [backup = '', restore = ''] = section.match(/(?<=^ +ringhold ).*/gm) ?? []
 const recipe = (name: string) =>
   readFileSync(new URL(`../../../../examples/recipes/${name}`, import.meta.url), 'utf8').replace(
     /^import .*|^export /gm,
     '',
   )
+const [backup = '', restore = ''] = recipe('move-to-another-fleet.md').match(/(?<=^ +ringhold ).*/gm) ?? []
 const [script, typedCode] = [recipe('delete-outdated-copies.js'), recipe('write-to-both-fleets.ts')]
 const { code: applicationCode } = await transform(typedCode, { loader: 'ts' })
 const AsyncFunction = (async () => {}).constructor
