@@ -46,9 +46,10 @@ function errorsTable() {
     status === undefined && new RegExp(`^\\| [^|]*\`${code}\``, 'm').test(sdkCodes)
   const entries = Object.entries(errorTable).filter((entry) => !isSdkOnly(entry))
   const rows = entries.map(([code, { status, title, retryable, executed }]) => {
-    return [`\`${code}\``, status ?? '–', title, retryable ? 'yes' : 'no', executed]
+    const defaults = [retryable && 'retryable', executed === 'unknown' && 'unknown outcome'].filter(Boolean)
+    return [`\`${code}\``, status ?? '–', title, defaults.join(', ')]
   })
-  return tableOf(['code', 'status', 'meaning', 'try again', 'executed'], rows)
+  return tableOf(['code', 'status', 'meaning', 'defaults'], rows)
 }
 
 async function metricsTable() {

@@ -41,9 +41,10 @@ test('the SDK reference gives the same defaults and error properties as the code
   const table: Record<string, ErrorEntry> = errorTable
   const errors = tableOf(errorsPage, 'Codes of the SDK')
   t.ok(errors.length > 10)
-  for (const [codes = '', retryable, executed] of errors) {
+  for (const [codes = '', , defaults = ''] of errors) {
+    const expected = [defaults.includes('retryable'), defaults.includes('unknown outcome') ? 'unknown' : 'no']
     for (const code of codes.split('`, `')) {
-      t.same([table[code]?.retryable, table[code]?.executed], [retryable === 'yes', executed], code)
+      t.same([table[code]?.retryable, table[code]?.executed], expected, code)
     }
   }
 })
