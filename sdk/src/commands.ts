@@ -174,6 +174,11 @@ export function getWithTagsCommand({ cache, limits }: Target, key: unknown): Get
   return { type: 'get', cache, key: storedKeyOf(key, limits), isWhole: true }
 }
 
+/** Returns a get command that asks only whether the key has a value. */
+export function hasCommand({ cache, limits }: Target, key: unknown): GetCommand {
+  return { type: 'get', cache, key: storedKeyOf(key, limits), omitsValue: true }
+}
+
 export function setCommand(target: Target, key: unknown, value: unknown, options: SetOptions): CountedSet {
   const { cache, limits, codec, keepsTypes, events } = target
   const { ttlMs = target.ttlMs } = options

@@ -75,3 +75,38 @@ test('a configured cache accepts values of up to 8 MiB, while other caches keep 
     },
   )
 })
+
+test('has transfers no value, on any path, and counts as a hit', async (t) => {
+  const nodes: CacheNode[] = []
+  for (const name of ['n1', 'n2']) nodes.push(await addNode(t, nodes, name, { caches }))
+  await agree(nodes)
+  await settle(nodes)
+  const options = { nodes: nodes.map(({ clientUrl }) => clientUrl), cache: 'pages', hedgeAfterMs: 0, ...patience }
+  await using writer = await Ringhold.connect({ ...options, valueBytesMax })
+  const ring = nodes[0]?.ring as CacheNode['ring']
+  const keys = ['n1', 'n2'].map(
+    (name) => [...'abcdefghijklmnopqrstuvwxyz'].find((key) => ring.coordinator(ring.token(key)) === name) as string,
+  )
+  // The readers below refuse a value of this size.
+  for (const key of keys) await writer.set(key, largest.subarray(0, defaultLimits.valueBytesMax + 1))
+  await writer.set('small', 'value')
+  const hits = () => nodes.reduce((sum, { counters }) => sum + counters.hits, 0)
+  for (const transport of ['stream', 'post'] as const) {
+    for (const routing of ['direct', 'forwarded'] as const) {
+      await using client = await Ringhold.connect({ ...options, transport, routing })
+      const before = hits()
+      const reads = [
+        ...keys.map((key) => client.has(key)),
+        client.has('none'),
+        client.has('small'),
+        client.get('small'),
+      ]
+      t.strictSame(await Promise.all(reads), [true, true, false, true, 'value'], `${transport}, ${routing}`)
+      t.equal(hits() - before, 4)
+      // The calls behind the first write travel as one key batch.
+      const [key = ''] = keys
+      const touch = () => client.touch(key, { ttlMs: 600_000 })
+      t.strictSame(await Promise.all([touch(), touch(), client.has(key), touch()]), [true, true, true, true])
+    }
+  }
+})

@@ -68,7 +68,8 @@ export function writeCommand(writer: FrameWriter, command: Command<string | Uint
     const watch = (subscribes ? frameFlags.watch : 0) | (version ? frameFlags.version : 0)
     const { leasing } = sending
     const lease = leasing === undefined ? 0 : frameFlags.lease
-    const flags = direct | watch | lease | hedgeFlags(command, sending) | (command.isWhole ? frameFlags.hitTags : 0)
+    const parts = (command.isWhole ? frameFlags.hitTags : 0) | (command.omitsValue ? frameFlags.omitValue : 0)
+    const flags = direct | watch | lease | hedgeFlags(command, sending) | parts
     writeKey(writer, command, { type: frameTypes.get, id, flags, more: u53Bytes + leasingBytes })
     if (version) writer.u53(version)
     if (leasing !== undefined) {

@@ -53,6 +53,8 @@ export class CommandView {
   isWhole = false
   /** For a get: whether it is the second request for a hedged read. */
   isDuplicate = false
+  /** For a get: whether a hit may have an empty value. */
+  omitsValue = false
   ttlMs: number | undefined = undefined
   /** Whether the caller asked explicitly for no expiry, so that the default TTL of the cache does not apply. */
   neverExpires = false
@@ -104,6 +106,7 @@ export class CommandView {
     if (command.type === 'get') {
       view.isWhole = command.isWhole ?? false
       view.isDuplicate = command.isDuplicate ?? false
+      view.omitsValue = command.omitsValue ?? false
       return view
     }
     view.ack = command.ack
@@ -172,6 +175,7 @@ export class CommandView {
     if (this.type === 'get') {
       kept.isWatching = this.isWatching
       kept.isDuplicate = this.isDuplicate
+      kept.omitsValue = this.omitsValue
       kept.version = this.version
       kept.lease = this.lease
       kept.ttlMs = this.ttlMs
@@ -252,6 +256,7 @@ export class CommandView {
     if (type === frameTypes.get) {
       this.isWhole = (flags & frameFlags.hitTags) !== 0
       this.isDuplicate = (flags & frameFlags.duplicate) !== 0
+      this.omitsValue = (flags & frameFlags.omitValue) !== 0
       this.version = (flags & frameFlags.version) === 0 ? 0 : reader.u53()
       if ((flags & frameFlags.lease) !== 0 && reader.at < end) this.#readLeasing(reader)
       reader.done()
@@ -290,7 +295,7 @@ export class CommandView {
   /** Resets the fields that not every frame sets, so that nothing of an earlier command remains. */
   #clear(): void {
     this.client = this.sequence = this.sentMs = this.leftMs = this.version = this.lease = this.waitMs = 0
-    this.isWhole = this.isDuplicate = this.neverExpires = this.reportsCopies = false
+    this.isWhole = this.isDuplicate = this.omitsValue = this.neverExpires = this.reportsCopies = false
     this.ttlMs = this.tags = this.condition = this.ack = this.valueBytesMax = this.loadMs = undefined
     this.initial = this.min = this.max = undefined
     this.by = 0n
@@ -330,6 +335,8 @@ export function readCommand(reader: FrameReader, names: Names, view: CommandView
   view.read(reader, names)
   const { type, cache, key, isWhole, value, contentType, ttlMs, tags, condition, ack } = view
   const { by, initial, min, max, lease, waitMs, loadMs, valueBytesMax, reportsCopies } = view
+  if (type === 'get' && view.omitsValue)
+    return { type, cache, key, isWhole, isDuplicate: view.isDuplicate, omitsValue: true }
   if (type === 'get' && view.isDuplicate) return { type, cache, key, isWhole, isDuplicate: true }
   if (type === 'get') return isWhole ? { type, cache, key, isWhole } : { type, cache, key }
   if (type === 'delete') return { type, cache, key, condition, ack }

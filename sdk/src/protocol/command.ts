@@ -80,6 +80,8 @@ export interface GetCommand<Key = string> {
   readonly isWhole?: boolean | undefined
   /** Whether the read counts as neither a hit nor a miss: the second request of a hedged read, or an inspection. */
   readonly isDuplicate?: boolean | undefined
+  /** Whether the caller does not need the value, so that a hit may have an empty one. */
+  readonly omitsValue?: boolean | undefined
   /** Set by a client with a near cache, to subscribe to changes of the key. */
   readonly watch?: Watching | undefined
   /** Set by `getOrSet`, to get the key's lease with a miss. */

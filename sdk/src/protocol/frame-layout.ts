@@ -126,6 +126,8 @@ export const frameFlags = {
    */
   hitCopies: 4,
   reason: 16,
+  /** On a get: a hit may have an empty value. Nodes of 0.11.0 ignore the flag, and send the value. */
+  omitValue: 16,
   /**
    * `ackOne` acknowledges a write when one node has stored it, and `ackNone` as soon as it is accepted. With neither
    * flag, the node waits for all owners.

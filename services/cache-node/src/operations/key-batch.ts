@@ -159,12 +159,13 @@ class RunningBatch {
     }
   }
 
-  #read({ isWhole }: NodeCommand, entry: BatchEntry | undefined): Outcome {
+  #read({ isWhole, omitsValue }: NodeCommand, entry: BatchEntry | undefined): Outcome {
     if (entry === undefined) return { type: 'miss', reason: this.#version ? 'deleted' : this.#context.missReason }
     const { content, contentType, version, expiresAt, tags } = entry
-    if (content.length > this.#valueBytesMax) throw tooLarge(content.length, this.#valueBytesMax)
+    if (!omitsValue && content.length > this.#valueBytesMax) throw tooLarge(content.length, this.#valueBytesMax)
+    const value = omitsValue ? new Uint8Array(0) : bytesOf(content)
     const ttlMs = ttlMsLeft(expiresAt, this.#context.now)
-    return { type: 'hit', value: bytesOf(content), contentType, version, ttlMs, tags: isWhole ? tags : undefined }
+    return { type: 'hit', value, contentType, version, ttlMs, tags: isWhole ? tags : undefined }
   }
 
   #overwrite({ type, value, contentType, ttlMs, tags }: NodeCommand, present: BatchEntry | undefined): Step {

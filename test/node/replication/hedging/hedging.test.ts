@@ -242,6 +242,15 @@ test('a replica declines a large value, and a key that it has evicted', async (t
   t.equal(hedge(net, b, key), 'held')
 })
 
+test('a replica answers a read that omits the value, however large that is', async (t) => {
+  const { net, a, b, key } = fleet()
+  a.set(key, 'x'.repeat(hedgedValueBytesMax + 1))
+  net.run(10)
+  const read = b.execute({ type: 'get', cache: 'default', key: Buffer.from(key), omitsValue: true }, 'hedge')
+  net.run(1)
+  t.equal(textOf(read.answer), '')
+})
+
 test('after a ring change, a write that bypasses the former replica waits until that replica has lost its permit', async (t) => {
   const { net, a, b } = fleet()
   net.add('d')

@@ -64,6 +64,7 @@ export class LocalExecution {
   readonly #options: LocalExecutionOptions
   readonly #context: ReplicationContext
   readonly #copyingSink = new CopyingSink()
+  readonly #valuelessSink = new CopyingSink({ omitsValues: true })
 
   constructor(options: LocalExecutionOptions) {
     this.#options = options
@@ -159,10 +160,12 @@ export class LocalExecution {
   }
 
   /** Executes a read. One that has the `duplicate` flag but is not hedged is an inspection, which counts nowhere. */
-  #read(command: NodeCommand, sink: HitSink = this.#copyingSink, isInspection = command.isDuplicate) {
+  #read(command: NodeCommand, given: HitSink | undefined, isInspection = command.isDuplicate) {
     const { store, now, self } = this.#context
     const { operations, counters } = this.#options
     if (command.operation !== undefined) return { outcome: operations.read(command, isInspection), by: self }
+    const own = command.omitsValue ? this.#valuelessSink : given === undefined ? this.#copyingSink : undefined
+    const sink = own ?? (given as HitSink)
     sink.now = now
     sink.isWhole = command.isWhole
     sink.isPeek = isInspection && command.isWhole
@@ -178,7 +181,7 @@ export class LocalExecution {
       if (!command.isDuplicate) ofCache.total.hits++
     }
     if (found !== 'hit') return { outcome: misses[found], by: self }
-    return sink === this.#copyingSink ? { outcome: this.#copyingSink.take(), by: self } : HIT_IN_SINK
+    return own === undefined ? HIT_IN_SINK : { outcome: own.take(), by: self }
   }
 }
 
@@ -189,9 +192,16 @@ export class LocalExecution {
 class CopyingSink extends HitSink {
   #foundTags: Uint8Array | undefined = undefined
   readonly #memory = new BlockAllocator()
+  readonly #omitsValues: boolean
+
+  /** With `omitsValues`, every hit has an empty value. */
+  constructor({ omitsValues = false } = {}) {
+    super()
+    this.#omitsValues = omitsValues
+  }
 
   override onFound(): void {
-    this.target = this.#memory.allocate(this.length)
+    this.target = this.#omitsValues ? noBytes : this.#memory.allocate(this.length)
     this.#foundTags = this.tags
   }
 

@@ -168,7 +168,7 @@ export class ReplicaReads {
     if (!this.mayAnswer(command.token)) return undefined
     this.#lengthOnly.isWhole = command.isWhole
     const found = store.readInto(command.token, command, now, this.#lengthOnly)
-    if (found === 'hit' && this.#lengthOnly.length > hedgedValueBytesMax) return undefined
+    if (found === 'hit' && !command.omitsValue && this.#lengthOnly.length > hedgedValueBytesMax) return undefined
     // Decline the read instead of reporting a miss if this replica may have evicted the key, because the coordinator
     // may still hold it.
     const mayBeEvicted = found === 'evicted' || evictions.hasEvictedAsReplica
