@@ -76,6 +76,37 @@ test('keys are listed, counted and cleared for the whole fleet, from any node', 
   t.equal(await client.get('elsewhere'), 1)
 })
 
+test('a count agrees with a listing beside expired, stale, missing, invalidated and deleted entries', async (t) => {
+  const nodes = await startFleet(t, 2)
+  await settle(nodes)
+  await using client = await Ringhold.connect({ nodes: nodes.map(({ clientUrl }) => clientUrl), timeoutMs: 30_000 })
+  const keysOf = (kind: string) => users.slice(0, 40).map((user) => `${kind}:${user}`)
+  const store = (kind: string, options = {}) =>
+    client.setMany(
+      keysOf(kind).map((key) => [key, 1]),
+      options,
+    )
+  await store('cleared')
+  await client.clear()
+  await store('plain')
+  await store('tagged', { tags: ['kept'] })
+  await store('fresh', { ttlMs: 600_000, staleMs: 600_000 })
+  await store('expired', { ttlMs: 1 })
+  await store('stale', { ttlMs: 1, staleMs: 600_000 })
+  await store('invalidated', { tags: ['gone'] })
+  await store('deleted')
+  await client.getOrSetMany(keysOf('missing'), () => new Map(), { missingTtlMs: 600_000 })
+  await client.invalidateTag('gone')
+  await client.deleteMany(keysOf('deleted'))
+  const expected = ['fresh', 'plain', 'tagged'].flatMap(keysOf).sort()
+  t.strictSame(await listed(client.keys()), expected)
+  t.equal(await client.count(), expected.length)
+  t.strictSame(
+    await listed(client.keys({ includeStale: true })),
+    [...expected, ...keysOf('stale'), ...keysOf('missing')].sort(),
+  )
+})
+
 test('entries that expired while the machine was suspended are not listed', async (t) => {
   const node = await addNode(t, [], 'n1')
   await using client = await Ringhold.connect({ nodes: [node.clientUrl], timeoutMs: 30_000 })

@@ -4,6 +4,7 @@ import type { ScanPosition } from '#node/replication/wire/messages.js'
 import type { ScanPage, ScanRequest } from '#node/scans/scan.js'
 import { test } from '#tap'
 import { SmallNet, type SmallNetOptions } from '../replication/small-net.ts'
+import { writeEntry } from '../store/entries.ts'
 
 const keyCount = 150
 
@@ -71,6 +72,90 @@ test('a scan returns every key once while one node joins and another crashes', a
     net.later(100, () => net.setView({ ...net.all, c: 'dead' }, ['a', 'b', 'd']))
   })
   t.strictSame(keys.sort(), expected)
+})
+
+/** Counts the keys page by page, like `scan`. It also returns how many of them the nodes have listed. */
+function count(net: SmallNet, at: readonly string[], between: (page: number) => void = () => {}) {
+  const found = { keys: 0, listed: 0, pages: 0 }
+  let next: ScanPosition | undefined = { token: 0, after: undefined }
+  for (; next !== undefined && found.pages < 2_000; between(found.pages++)) {
+    const page = pageAt(net, at[found.pages % at.length] as string, next, { isCounting: true })
+    if (page instanceof RingholdError) throw page
+    found.keys += page.keys.length + (page.unlisted ?? 0)
+    found.listed += page.keys.length
+    next = page.next
+  }
+  return found
+}
+
+/** Makes some nodes ignore `isCounting` in the requests of their peers, as nodes of 0.11.0 do. */
+function ignoreCounting(net: SmallNet, names: () => readonly string[]): void {
+  for (const [name, { engine }] of net.nodes) {
+    const receive = engine.receive.bind(engine)
+    engine.receive = (id, envelope, request, moment) => {
+      const isIgnored = request.type === 'scan' && names().includes(name)
+      return receive(id, envelope, isIgnored ? { ...request, isCounting: false } : request, moment)
+    }
+  }
+}
+
+/** Stores the keys directly on their owners, because so many writes would be slow. */
+function fill(net: SmallNet, keys: readonly string[]): void {
+  const { ring } = net.node('a').engine
+  const entry = { value: Buffer.from('v'), contentType: 'text/plain', version: 1, expiresAt: undefined }
+  for (const key of keys) {
+    const location = { token: ring.token(key), cache: 'default', key: Buffer.from(key) }
+    for (const name of ring.owners(location.token)) writeEntry(net.node(name).store, location, entry, net.now)
+  }
+}
+
+const moreKeys = (length: number) => Array.from({ length }, (_, at) => `key-more-${at}`)
+
+test('a count moves no keys, and is exact although the nodes end their shares at different tokens', async (t) => {
+  const net = fleetWithKeys(['a', 'b'])
+  fill(net, moreKeys(20_000))
+  const { keys, listed, pages } = count(net, ['a', 'b'])
+  t.strictSame([keys, listed], [keyCount + 20_000, 0])
+  t.equal(pages, 3, 'a node examines about 4,096 entries for one page')
+})
+
+test('a count is exact while one node joins and another crashes', async (t) => {
+  const net = fleetWithKeys(['a', 'b', 'c'])
+  fill(net, moreKeys(26_000))
+  const { keys, pages } = count(net, ['a', 'b'], (page) => {
+    if (page === 0) {
+      net.add('d')
+      net.setView(net.all)
+    }
+    if (page !== 1) return
+    net.run(1_500)
+    net.node('c').isDown = true
+    net.later(100, () => net.setView({ ...net.all, c: 'dead' }, ['a', 'b', 'd']))
+  })
+  t.equal(keys, keyCount + 26_000)
+  t.ok(pages > 3, 'the count had to wait')
+})
+
+test('a count is exact if some nodes reply with keys, and a page ends inside a ring token', async (t) => {
+  const net = fleetWithKeys(['a', 'b', 'c'])
+  const { ring } = net.node('a').engine
+  const token = ring.token(net.keyOf('a', ['b']))
+  const crowded: string[] = []
+  for (let at = 1_000; crowded.length < 40; at++) if (ring.token(`key-${at}`) === token) crowded.push(`key-${at}`)
+  fill(net, crowded)
+  let old = ['b', 'c']
+  ignoreCounting(net, () => old)
+  const total = keyCount + crowded.length
+  const { keys, listed, pages } = count(net, ['a'])
+  t.equal(keys, total)
+  t.ok(listed > crowded.length && listed < total, `${listed} keys were listed`)
+  for (let upgradedAt = 0; upgradedAt < pages; upgradedAt++) {
+    old = ['b', 'c']
+    const upgrade = (page: number) => {
+      if (page === upgradedAt) old = ['c']
+    }
+    t.equal(count(net, ['a'], upgrade).keys, total, `b is upgraded after page ${upgradedAt}`)
+  }
 })
 
 test('a scan for a clear also returns the keys that only a replica or a leaving node holds', async (t) => {

@@ -78,7 +78,7 @@ interface PageOptions {
    * A callback that processes a page's keys. The page counts toward the limit on concurrent scan pages until the
    * callback finishes.
    */
-  readonly visit?: (keys: readonly Uint8Array[]) => unknown
+  readonly visit?: (page: ScanPage) => unknown
 }
 
 const keysMax = 10_000
@@ -147,10 +147,10 @@ export class Scans {
   /** Counts the keys of a cache, or those with a prefix. */
   async count(what: Selection, caller?: Requester): Promise<number> {
     let count = 0
-    const visit = (keys: readonly Uint8Array[]): void => {
-      count += keys.length
+    const visit = ({ keys, unlisted = 0 }: ScanPage): void => {
+      count += keys.length + unlisted
     }
-    await this.#eachPage(what, { keysMax, caller, visit })
+    await this.#eachPage(what, { keysMax, isCounting: true, caller, visit })
     return count
   }
 
@@ -167,7 +167,7 @@ export class Scans {
       command.caller = caller
       await execute(command, 'plain')
     }
-    const visit = (keys: readonly Uint8Array[]) => Promise.all(keys.map(remove))
+    const visit = ({ keys }: ScanPage) => Promise.all(keys.map(remove))
     await this.#eachPage(what, { keysMax: keysDefault, isClearing: true, caller, visit })
   }
 
@@ -190,7 +190,7 @@ export class Scans {
   /** Calls `visit` with each page of the selected keys. */
   async #eachPage(
     { cache, prefix = '' }: Selection,
-    options: PageOptions & Pick<ScanRequest, 'keysMax' | 'isClearing'>,
+    options: PageOptions & Pick<ScanRequest, 'keysMax' | 'isClearing' | 'isCounting'>,
   ): Promise<void> {
     checkCacheName(cache)
     const what = {
@@ -198,6 +198,7 @@ export class Scans {
       prefix: Buffer.from(prefix),
       keysMax: options.keysMax,
       isClearing: options.isClearing === true,
+      isCounting: options.isCounting === true,
     }
     let from: ScanPosition | undefined = { token: 0, after: undefined }
     while (from !== undefined) from = (await this.#page({ ...what, from }, options)).next
@@ -215,7 +216,7 @@ export class Scans {
       const page = await this.#queue.run(request.cache, async () => {
         startedAt ??= moment().now
         const found = await this.#fill(request, caller, scan)
-        await visit?.(found.keys)
+        await visit?.(found)
         return found
       })
       if (page.next === undefined || page.keys.length > 0 || page.next.token > request.from.token) return page
@@ -238,12 +239,16 @@ export class Scans {
     const pages = Math.max(1, Math.ceil(this.#options.entries() / pageEntriesMax))
     const end = Math.min(scanEnd, request.from.token + Math.ceil(tokenCount / pages))
     const keys: Uint8Array[] = []
+    let unlisted = 0
     for (let { from } = request; ; await nextIteration()) {
       checkConnected(caller)
-      const { keys: found, next } = await scan({ ...request, from, end, keysMax: keysMax - keys.length })
+      const step = await scan({ ...request, from, end, keysMax: keysMax - keys.length })
+      const { keys: found, next } = step
       keys.push(...found)
-      if (next === undefined) return { keys, next: end < scanEnd ? { token: end, after: undefined } : undefined }
-      if (keys.length === keysMax || (found.length === 0 && next.token === from.token)) return { keys, next }
+      unlisted += step.unlisted ?? 0
+      if (next === undefined)
+        return { keys, unlisted, next: end < scanEnd ? { token: end, after: undefined } : undefined }
+      if (keys.length === keysMax || (found.length === 0 && next.token === from.token)) return { keys, unlisted, next }
       from = next
     }
   }
@@ -257,8 +262,11 @@ function checkConnected(caller: Requester): void {
   if (caller?.destroyed) throw new RingholdError('RINGHOLD_TIMEOUT', { detail: 'the client disconnected' })
 }
 
+/** It decodes any Uint8Array, and saves the Buffer that `toString` would need for each key. */
+const { utf8Slice } = Buffer.prototype as { utf8Slice(this: Uint8Array): string }
+
 function textOf(key: Uint8Array): string {
-  return Buffer.from(key.buffer, key.byteOffset, key.length).toString()
+  return utf8Slice.call(key)
 }
 
 function cursorOf({ token, after }: ScanPosition): string {

@@ -21,8 +21,9 @@ import { type SizeVisitor, visitSizes } from './entry-sizes.ts'
 import type { BytesByKind, MissCounts } from './entry-table.ts'
 import { tableOf } from './hash-index.ts'
 import { KeyHash } from './key-hash.ts'
+import { keyCountsOf, keysOf, type ListedStore } from './key-listing.ts'
 import { tombstones } from './memory/entry.ts'
-import { keysOfToken, pageOf } from './pages.ts'
+import { pageOf } from './pages.ts'
 import { StoreReader } from './reader.ts'
 import {
   type AbsenceReason,
@@ -124,6 +125,7 @@ export class ByteStore {
   readonly keyHash: KeyHash
   readonly #engine: StoreEngine
   readonly #reader: StoreReader
+  readonly #listed: ListedStore
   readonly #writer: StoreWriter
 
   constructor({ bytesMax, secret, now, shares = new Map(), onAllocate, segmentBytes, budgets }: ByteStoreOptions) {
@@ -133,6 +135,7 @@ export class ByteStore {
     this.floors = this.#engine.floors
     this.keyHash = new KeyHash(secret)
     this.#reader = new StoreReader(this.#engine, onAllocate)
+    this.#listed = { engine: this.#engine, allocate: (length) => this.#reader.allocate(length) }
     this.#writer = new StoreWriter(this.#engine)
     this.setShares(shares)
   }
@@ -306,6 +309,12 @@ export class ByteStore {
     return { entries: all.entries - deleted.entries, low, high }
   }
 
+  /** Returns the number of a ring token's entries in all caches, including expired ones that are not freed yet. */
+  entriesOf(token: number): number {
+    const { entryTable } = this.#engine
+    return entryTable.digests.countOf(token) - entryTable.tombstones(token)
+  }
+
   /** Returns how many of the records counted in a token's digest are tombstones. */
   tombstones(token: number): number {
     return this.#engine.entryTable.tombstones(token)
@@ -405,10 +414,16 @@ export class ByteStore {
     return this.#engine.invalidations.forgetClear(cache, since)
   }
 
-  /** Returns the keys of the selected entries in byte order. Tombstones are omitted. */
-  keys(request: TokenKeysRequest, now: number): Uint8Array[] {
+  /** Returns the first `max` selected keys of each ring token, in byte order. Tombstones are omitted. */
+  keys(selection: TokenKeysRequest, max: number, now: number): Uint8Array[][] {
     this.#engine.observe(now)
-    return keysOfToken(this.#engine, request)
+    return keysOf(this.#listed, selection, max)
+  }
+
+  /** Returns the number of selected keys of each ring token. It counts exactly the keys that `keys` would list. */
+  countKeys(selection: TokenKeysRequest, now: number): number[] {
+    this.#engine.observe(now)
+    return keyCountsOf(this.#listed, selection)
   }
 
   /** Reports the size of each entry of a ring token. This does not count as an access for eviction. */

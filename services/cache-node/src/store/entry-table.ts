@@ -329,8 +329,13 @@ export class EntryTable {
   /** Returns a copy of an entry's key. */
   key(address: number): Uint8Array {
     const key = new Uint8Array(this.fields.keyLength(address))
-    this.#copier.read(address, this.fields.headerLength(address), key.length, key, 0)
+    this.readKey(address, key, 0)
     return key
+  }
+
+  /** Copies the key of an entry into the array `to`, starting at offset `at`. */
+  readKey(address: number, to: Uint8Array, at: number): void {
+    this.#copier.read(address, this.fields.headerLength(address), this.fields.keyLength(address), to, at)
   }
 
   /** Copies the value of an entry into the array `to`, starting at offset `at`. */

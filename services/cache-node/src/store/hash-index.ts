@@ -43,6 +43,8 @@ const loadMax = 0.875
 const loadMin = 0.4
 const growth = 0.25
 const per32Bits = 2 ** -32
+/** `eachOfTokens` loads about this many entries together. */
+const batchAddresses = 64
 
 /** The number of ring tokens that share one table of the index. */
 export const tokensPerTable = tokenCount / tableCount
@@ -91,6 +93,9 @@ export const hashCount = 2 ** hashBits
 export class HashIndex {
   /** The number of entries and tombstones in the index. */
   entries = 0
+  /** The XOR of the prefetched words. It is stored only so that V8 does not optimize the reads away. */
+  touched = 0
+  readonly #batch = new Uint32Array(batchAddresses + slots)
   readonly #segments: Segments
   readonly #matcher: KeyMatcher
   readonly #pageShift: number
@@ -232,6 +237,38 @@ export class HashIndex {
       }
     }
     return end < buckets ? end : undefined
+  }
+
+  /**
+   * Calls `visit` with the address of every entry that belongs to some of a table's ring tokens. Bit `n` of `tokens`
+   * selects the table's token `n`. `visit` must not change the index, nor call this method.
+   *
+   * It collects addresses without a branch for each slot, which the CPU could not predict, and then loads their entries
+   * together, so that the cache misses overlap.
+   */
+  eachOfTokens(table: number, tokens: number, visit: (address: number) => void): void {
+    const segments = this.#segments
+    const batch = this.#batch
+    let unseen = this.#counts[table] as number
+    let count = 0
+    for (const page of this.#pages[table] as number[]) {
+      const words = segments.wordsOf(page)
+      const first = segments.wordIn(page)
+      for (let at = first; unseen > 0 && at < first + this.#pageBytes / 4; at += 2 * slots) {
+        if (isEmptyBucket(words, at)) continue
+        for (let slot = at; slot < at + slots; slot++) {
+          const address = words[slot + slots] as number
+          const isUsed = (address | -address) >>> 31
+          batch[count] = address
+          count += isUsed & (tokens >>> ((words[slot] as number) >>> hashBits))
+          unseen -= isUsed
+        }
+        if (count < batchAddresses && unseen > 0) continue
+        this.touched = segments.touch(batch, count, 1)
+        for (let index = 0; index < count; index++) visit(batch[index] as number)
+        count = 0
+      }
+    }
   }
 
   clear(): void {
@@ -428,6 +465,13 @@ export class HashIndex {
     const from = this.#segments.wordIn(page)
     this.#segments.wordsOf(page).fill(0, from, from + this.#pageBytes / 4)
   }
+}
+
+/** Returns whether the bucket that begins at the word `at` has no entry. Most buckets of a small store have none. */
+function isEmptyBucket(words: Uint32Array, at: number): boolean {
+  const low = (words[at + 8] as number) | (words[at + 9] as number) | (words[at + 10] as number)
+  const middle = (words[at + 11] as number) | (words[at + 12] as number) | (words[at + 13] as number)
+  return (low | middle | (words[at + 14] as number) | (words[at + 15] as number)) === 0
 }
 
 /**

@@ -1,8 +1,8 @@
 /**
- * Pages through the store's contents, for replication and for listing keys.
+ * Pages through the store's contents for replication.
  *
- * Replication pages visit the index tables in order, and each table in order of key hash, in steps that are expected to
- * fill one page:
+ * Pages visit the index tables in order, and each table in order of key hash, in steps that are expected to fill one
+ * page:
  *
  *       cursor = table · 2²⁸ + hash: all entries below the cursor have been returned
  *
@@ -12,8 +12,8 @@
  * compaction and evictions, and the store keeps no state for it.
  */
 import type { StoreEngine } from './engine.ts'
-import { type HashIndex, hashCount, hashOfTag, tableCount, tableOf, tokenOfTag, tokensPerTable } from './hash-index.ts'
-import type { PageRequest, TokenKeysRequest } from './store.ts'
+import { type HashIndex, hashCount, hashOfTag, tableCount, tokenOfTag, tokensPerTable } from './hash-index.ts'
+import type { PageRequest } from './store.ts'
 
 /** Tells `pageOf` how to turn the entry at an address into a result item, and how much it adds to the page's size. */
 export interface PageItems<Item> {
@@ -104,70 +104,4 @@ function stepFrom(index: HashIndex, { tokens, cursor, changesMax }: PageSelectio
     cursorBefore: (hash) => table * hashCount + hash,
     end: end === tableCount * hashCount ? undefined : end,
   }
-}
-
-/**
- * A key listing collects up to this many times the requested number of keys, and then sorts them and discards the
- * excess. This bounds its memory.
- */
-const keptPages = 4
-
-/**
- * Implements `ByteStore.keys`: returns a page of one ring token's keys in byte order. The cursor is a key, so it
- * has the same meaning on every node and stays valid across writes, compaction and evictions.
- *
- * A token holds 1/16,384 of all keys, so every page scans all of the token's keys. If a client builds many keys that
- * share a token, the scan takes proportionally longer, but its memory stays bounded.
- */
-export function keysOfToken(engine: StoreEngine, request: TokenKeysRequest): Uint8Array[] {
-  const { token, cache, prefix, after, max, includesStale } = request
-  const { entryTable, now } = engine
-  const { index, fields, names } = entryTable
-  const only = typeof cache === 'string' ? names.find(cache)?.id : undefined
-  const found: Uint8Array[] = []
-  if (typeof cache === 'string' && only === undefined) return found
-  const table = tableOf(token)
-  const keepFirst = () => found.sort(compareBytes).splice(max)
-  index.each(table, (tag, address) => {
-    if (tokenOfTag(table, tag) !== token || fields.isTombstone(address)) return
-    if (only !== undefined && fields.cache(address) !== only) return
-    if (
-      !fields.isCurrent(address) ||
-      engine.isInvalidated(address) ||
-      (!includesStale && engine.isStale(address)) ||
-      (fields.expires(address) && fields.deadline(address) <= now)
-    )
-      return
-    const { name } = names.of(fields.cache(address))
-    if (typeof cache !== 'string' && !cache(name)) return
-    const bare = entryTable.key(address)
-    if (!startsWith(bare, prefix)) return
-    const key = only === undefined ? qualifiedKey(name, bare) : bare
-    if (after !== undefined && compareBytes(key, after) <= 0) return
-    if (found.push(key) > max * keptPages) keepFirst()
-  })
-  keepFirst()
-  return found
-}
-
-/** Returns `cache/key`. A cache's name is ASCII and has no slash. */
-function qualifiedKey(cache: string, key: Uint8Array): Uint8Array {
-  const qualified = new Uint8Array(cache.length + 1 + key.length)
-  for (let at = 0; at < cache.length; at++) qualified[at] = cache.charCodeAt(at)
-  qualified[cache.length] = 0x2f
-  qualified.set(key, cache.length + 1)
-  return qualified
-}
-
-function startsWith(key: Uint8Array, prefix: Uint8Array): boolean {
-  if (key.length < prefix.length) return false
-  for (let at = 0; at < prefix.length; at++) if (key[at] !== prefix[at]) return false
-  return true
-}
-
-/** Compares keys in the order in which scans return them. */
-export function compareBytes(a: Uint8Array, b: Uint8Array): number {
-  const length = Math.min(a.length, b.length)
-  for (let at = 0; at < length; at++) if (a[at] !== b[at]) return (a[at] as number) - (b[at] as number)
-  return a.length - b.length
 }

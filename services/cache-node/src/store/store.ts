@@ -137,17 +137,16 @@ export interface KeyVersionPage {
   readonly cursor: number | undefined
 }
 
-/** Selects keys of one ring token. */
+/** Selects keys of some ring tokens. */
 export interface TokenKeysRequest {
-  readonly token: number
+  /** The ring tokens, in ascending order. */
+  readonly tokens: readonly number[]
   /** A cache's name, or a function that selects caches by name. With a function, keys are returned as `cache/key`. */
   readonly cache: string | ((name: string) => boolean)
   /** The prefix that the keys must have. An empty prefix matches all keys. */
   readonly prefix: Uint8Array
-  /** The last key of the previous page, or undefined for the first page. */
-  readonly after: Uint8Array | undefined
-  /** The maximum number of keys to return. */
-  readonly max: number
+  /** The end of the previous page. Of this ring token's keys, only those that follow `after` are selected. */
+  readonly from: { readonly token: number; readonly after: Uint8Array | undefined }
   /** Whether to include stale values and cached misses, which only `getOrSet` can read. */
   readonly includesStale?: boolean | undefined
 }

@@ -140,6 +140,15 @@ export const anyRequest: fc.Arbitrary<PeerRequest> = fc.oneof(
     from: fc.record({ token, after: maybe(key) }),
     keysMax: u32,
   }),
+  fc.record({
+    type: type('scan'),
+    ring,
+    cache,
+    prefix: key,
+    from: fc.record({ token, after: maybe(key) }),
+    keysMax: u32,
+    isCounting: fc.constant(true),
+  }),
 )
 
 export const anyReply: fc.Arbitrary<PeerReply> = fc.oneof(
@@ -180,6 +189,7 @@ export const anyReply: fc.Arbitrary<PeerReply> = fc.oneof(
     floors: anyFloors,
   }),
   fc.record({ type: type('scanned'), keys: list(key), to: token }),
+  fc.record({ type: type('keyCounts'), counts: list(fc.record({ token, count: u32 })), to: token }),
   fc.record({ type: type('permitted'), isAccepted: fc.boolean(), takenOver: shortOrLongTokens }),
   fc.record({
     type: type('followed'),

@@ -28,6 +28,7 @@ import type {
   PeerRequest,
   ReplicatedInvalidation,
   TokenFloor,
+  TokenKeyCount,
 } from './messages.ts'
 import { estimateCount } from './records.ts'
 
@@ -169,6 +170,8 @@ export class PeerReader extends FrameReader {
         return { type: 'invalidations', position: fields.number(), invalidations: this.#invalidations() }
       case peerFrames.scanned:
         return this.#scanned()
+      case peerFrames.keyCounts:
+        return this.#keyCounts()
       case peerFrames.permitted:
         return { type: 'permitted', isAccepted: this.u8() === 1, takenOver: fields.shortTokenSet() }
       case peerFrames.followed:
@@ -292,6 +295,7 @@ export class PeerReader extends FrameReader {
       keysMax,
       ...(this.#has(frameFlags.clearing) && { isClearing: true }),
       ...(this.#has(frameFlags.stale) && { includesStale: true }),
+      ...(this.#has(frameFlags.counting) && { isCounting: true }),
     }
   }
 
@@ -300,6 +304,13 @@ export class PeerReader extends FrameReader {
     const keys: Uint8Array[] = []
     while (this.#fields.more) keys.push(this.#fields.key())
     return { type: 'scanned', keys, to }
+  }
+
+  #keyCounts(): PeerReply {
+    const to = this.u16()
+    const counts: TokenKeyCount[] = []
+    while (this.#fields.more) counts.push({ token: this.u16(), count: this.u32() })
+    return { type: 'keyCounts', counts, to }
   }
 
   #records(): Uint8Array {

@@ -25,6 +25,7 @@ import {
   digestBytes,
   floorBytes,
   frameFlags,
+  keyCountBytes,
   messageBytesMax,
   peerFrames,
   u53Bytes,
@@ -135,6 +136,8 @@ export class PeerWriter extends FrameWriter {
         return this.#invalidations(reply)
       case 'scanned':
         return this.#scanned(reply)
+      case 'keyCounts':
+        return this.#keyCounts(reply)
       case 'permitted':
         return this.#permitted(reply)
       case 'followed':
@@ -372,9 +375,12 @@ export class PeerWriter extends FrameWriter {
   }
 
   #scan(request: Extract<PeerRequest, { type: 'scan' }>): boolean {
-    const { ring, cache, prefix, from, keysMax, isClearing, includesStale } = request
+    const { ring, cache, prefix, from, keysMax, isClearing, includesStale, isCounting } = request
     const { token, after = noBytes } = from
-    const flags = (isClearing ? frameFlags.clearing : 0) | (includesStale ? frameFlags.stale : 0)
+    const flags =
+      (isClearing ? frameFlags.clearing : 0) |
+      (includesStale ? frameFlags.stale : 0) |
+      (isCounting ? frameFlags.counting : 0)
     if (!this.#begin('scan', 12 + ring.length + cache.length + prefix.length + after.length, { flags })) return false
     this.#text(ring)
     this.u16(token)
@@ -395,6 +401,16 @@ export class PeerWriter extends FrameWriter {
       return false
     this.u16(to)
     for (const key of keys) this.#key(key)
+    return this.#end()
+  }
+
+  #keyCounts({ counts, to }: Extract<PeerReply, { type: 'keyCounts' }>): boolean {
+    if (!this.#begin('keyCounts', 2 + counts.length * keyCountBytes)) return false
+    this.u16(to)
+    for (const { token, count } of counts) {
+      this.u16(token)
+      this.u32(count)
+    }
     return this.#end()
   }
 

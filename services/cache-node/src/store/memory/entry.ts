@@ -282,6 +282,14 @@ export class EntryFields {
     return true
   }
 
+  keyStartsWith(address: number, prefix: Uint8Array): boolean {
+    if (this.keyLength(address) < prefix.length) return false
+    const bytes = this.#segments.bytesOf(address)
+    const from = this.#segments.byteIn(address) + this.headerLength(address)
+    for (let index = 0; index < prefix.length; index++) if (bytes[from + index] !== prefix[index]) return false
+    return true
+  }
+
   #isCurrent(second: number): boolean {
     const { count, generations } = this.#droppedTokens
     // Dropping a ring token increments its generation number, so an entry with another generation was dropped. Usually
