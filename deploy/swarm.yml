@@ -4,7 +4,7 @@
 #
 # In an application's stack file, declare the network `cache_ringhold` as `external`.
 #
-# `docker service update` replaces one node at a time, and each node hands over its entries before it exits.
+# Deploying again replaces one node at a time, and each node hands over its entries before it exits.
 # A new node becomes healthy when it has its copies, and only then does the update continue.
 # `docker service scale` ignores `update_config`: it starts or stops all affected nodes at once. Scale down by one node
 # at a time, and wait until `ringhold doctor` exits with code 0 before the next, or both copies of a key may be lost.
@@ -71,7 +71,8 @@ networks:
 secrets:
   ringhold:
     external: true
-  # A secret cannot change, so each new version of the access token file needs a new name.
+  # A secret cannot change, so each version of the access token file has its own name. A default would bring an old
+  # version back whenever the variable is forgotten.
   ringhold-tokens:
     external: true
-    name: ${TOKENS_SECRET:-ringhold-tokens}
+    name: ${TOKENS_SECRET:?set it to the name of the secret with the current access token file}

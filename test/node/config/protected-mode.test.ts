@@ -68,6 +68,10 @@ test('a variable that a byte-order mark hides is refused, without the comment be
   t.doesNotThrow(() => configOf({ '\ufeffTZ': 'UTC' }))
 })
 
+test('the Swarm file has no default for its access tokens, which would undo their later changes', async (t) => {
+  t.match(readFileSync(join(root, 'deploy/swarm.yml'), 'utf8'), /^ +name: \$\{TOKENS_SECRET:\?/m)
+})
+
 test('no deployment file sets RINGHOLD_INSECURE', async (t) => {
   const deployed = readdirSync(join(root, 'deploy'), { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())

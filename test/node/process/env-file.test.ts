@@ -21,17 +21,13 @@ test('the check passes an ordinary file, and fails for a line that systemd drops
     const env = { PATH: process.env.PATH, NODE: process.execPath, FILE: file, MAIN: main }
     return spawnSync('bash', ['-c', commands], { env, encoding: 'utf8' })
   }
-  t.match(check('# The size.\nRINGHOLD_MEMORY=64MiB\n\n  RINGHOLD_ZONE="a b"\r\nRINGHOLD_SEEDS=\n'), { status: 0 })
+  const ordinary = ['# The size.', 'RINGHOLD_MEMORY=64MiB', '', '  RINGHOLD_ZONE="a b"\r', 'RINGHOLD_SEEDS=']
+  t.match(check([...ordinary, `RINGHOLD_CACHES='{"a":{}}'`, ''].join('\n')), { status: 0 })
   t.match(check('RINGHOLD_MEMORY=much\n'), { status: 2, stderr: /RINGHOLD_MEMORY=much is not a size/ })
-  const lost = [
-    'export RINGHOLD_ZONE=a',
-    'RINGHOLD_ZONE a',
-    '"RINGHOLD_ZONE=a"',
-    '\ufeffRINGHOLD_ZONE=a',
-    '# A path: \\',
-  ]
+  const dropped = ['export RINGHOLD_ZONE=a', 'RINGHOLD_ZONE a', '"RINGHOLD_ZONE=a"', '\ufeffRINGHOLD_ZONE=a']
+  const lost = [...dropped, '# A path: \\', '; A comment', 'TZ="UTC', "TZ='UTC", 'TZ= "UTC', 'TZ="UTC\\"']
   for (const line of lost) {
     const { status, stdout } = check(`RINGHOLD_MEMORY=64MiB\n${line}\nRINGHOLD_COPIES=3\n`)
-    t.strictSame([status, stdout], [1, `2:${line}\n`])
+    t.strictSame([status, stdout], [1, 'Correct line 2\n'], line)
   }
 })
