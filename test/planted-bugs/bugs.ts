@@ -971,7 +971,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a node keeps the ring tokens that it has claimed while its peers were dead',
-    caughtBy: testOf('node/replication/hedging/hedging.test', 'has declared its peers dead'),
+    caughtBy: testOf('node/replication/ownership/returning.test', 'has declared its peers dead'),
     file: '#node/replication/roles.js',
     find: 'isRefuted || wasMutual',
     replace: 'isRefuted',

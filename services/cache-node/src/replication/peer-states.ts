@@ -50,9 +50,9 @@ export class Peer {
   unreachedUntil = never
   /** When to try replicating to the peer again after a failure, or undefined if it has replied since. */
   writeRetryAt: number | undefined = undefined
-  /** When the peer last returned after this node had declared it dead. */
+  /** When the peer returned after this node had declared it dead, unless it has replied since. */
   returnedAt = never
-  /** When this node began to wait for the peer's reply to a claim, or undefined if it has replied or returned since. */
+  /** When this node first sent the peer a claim, since the peer's return and since its own last pause. */
   claimedAt: number | undefined = undefined
 }
 
@@ -69,6 +69,7 @@ export class PeerStates {
   readonly #dead = new Map<string, Death>()
   #previousView: View = new Map()
   #returnedAt = never
+  #refutedAt = never
 
   constructor(context: ReplicationContext) {
     this.#context = context
@@ -86,12 +87,17 @@ export class PeerStates {
     return names
   }
 
-  /** Whether this node has no live peer, or has lost all those outside its zone, as after an outage of its machine. */
+  /**
+   * Whether this node has no live peer, or has lately lost all those outside its zone, as in an outage of its machine.
+   * Only its first refutation since then can answer a verdict of those peers.
+   */
   get isIsolated(): boolean {
-    const { view, self } = this.#context
+    const { view, self, now, settings, incarnation } = this.#context
     const isOutside = (name: string): boolean => view.get(name)?.zone !== view.get(self)?.zone
+    const mayReturn = ([name, { since, ownIncarnation }]: [string, Death]): boolean =>
+      isOutside(name) && now - since < settings.tombstoneGraceMs && incarnation <= ownIncarnation + 1
     const { live } = this
-    return live.length === 0 || (!live.some(isOutside) && [...this.#dead.keys()].some(isOutside))
+    return live.length === 0 || (!live.some(isOutside) && [...this.#dead].some(mayReturn))
   }
 
   /** Returns whether gossip reports a member as dead, left or joining, or does not know it. */
@@ -165,12 +171,17 @@ export class PeerStates {
     peer.unreachableAt = never
     if (message === 'reply') {
       peer.writeRetryAt = undefined
-      peer.claimedAt = undefined
+      peer.returnedAt = never
     } else if (peer.unreachedUntil === Number.POSITIVE_INFINITY) peer.unreachedUntil = this.#context.now + withdrawalMs
   }
 
   claimSent(member: string): void {
     this.get(member).claimedAt ??= this.#context.now
+  }
+
+  /** Restarts the wait for returned members, because they may have taken over while this node was away. */
+  wasAway(): void {
+    for (const peer of this.#peers.values()) peer.claimedAt = undefined
   }
 
   /**
@@ -285,11 +296,12 @@ export class PeerStates {
 
   /**
    * Handles a new view. Returns whether a member that was dead has returned without restarting, and whether this node
-   * has had to refute its own death or suspicion while that member was dead.
+   * has had to refute its own death or suspicion while that member was dead, or shortly before.
    */
-  viewChanged(previousView: View): { readonly hasReturned: boolean; readonly wasMutual: boolean } {
+  viewChanged(previousView: View, isRefuted = false): { readonly hasReturned: boolean; readonly wasMutual: boolean } {
     const { view, now, incarnation } = this.#context
     this.#previousView = previousView
+    if (isRefuted) this.#refutedAt = now
     for (const name of this.#peers.keys()) if (!view.has(name)) this.#peers.delete(name)
     let hasReturned = false
     let wasMutual = false
@@ -301,7 +313,7 @@ export class PeerStates {
       hasReturned = true
       this.get(name).returnedAt = now
       this.get(name).claimedAt = undefined
-      wasMutual ||= incarnation > ownIncarnation
+      wasMutual ||= incarnation > ownIncarnation || now - this.#refutedAt < mergeWindowMs
     }
     for (const { name, status, instance } of view.values()) {
       if (status === 'dead' && !this.#dead.has(name))

@@ -53,7 +53,7 @@ export class Roles {
     this.#resumesAll = true
     if (hasRingChanged) this.#ownShareDueAt = 0
     // Update the peers' states first, because the components below need to know which peers have crashed or returned.
-    const { hasReturned, wasMutual } = peers.viewChanged(viewBefore)
+    const { hasReturned, wasMutual } = peers.viewChanged(viewBefore, isRefuted)
     completeness.viewChanged(before, hasReturned)
     if (hasRingChanged) this.#parts.coverage.ringChanged(before)
     invalidator.viewChanged()
@@ -71,6 +71,7 @@ export class Roles {
     // A higher incarnation means that peers may have declared this node dead and taken over its tokens. If it has
     // claimed them since without asking those peers, because it had declared them dead too, it does so again as they return.
     const mayBeTakenOver = isRefuted || wasMutual
+    if (isRefuted) peers.wasAway()
     if (isRefuted) claims.awaitPeers()
     if (mayBeTakenOver) claims.announceUntilClaimed(this.#holding())
     if (mayBeTakenOver) this.#releaseAll()
@@ -100,8 +101,9 @@ export class Roles {
   }
 
   woke(): void {
-    const { ownership, claims } = this.#parts
+    const { ownership, claims, peers } = this.#parts
     ownership.epoch++
+    peers.wasAway()
     claims.restart()
     claims.claimAgain(this.#holding(), 'owners')
   }

@@ -1,28 +1,10 @@
 import { dataParts } from '#node/replication/data-parts.js'
 import { hedgedValueBytesMax } from '#node/replication/hedging/replica-reads.js'
 import { NodeCommand } from '#node/replication/node-command.js'
-import { returnedClaimMsMax } from '#node/replication/peer-states.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { test } from '#tap'
-import { type Answer, type Sent, SmallNet, type SmallNetOptions, type SmallNode } from '../small-net.ts'
-
-/** Starts nodes a, b and c, and stores 'old' under a key that a coordinates and b replicates. */
-function fleet(options: SmallNetOptions = {}) {
-  const net = new SmallNet(['a', 'b', 'c'], { parts: dataParts, ...options })
-  net.setView(net.all)
-  net.run(1_500)
-  const [a, b, c] = [net.node('a'), net.node('b'), net.node('c')]
-  const key = net.keyOf('a', ['a', 'b'])
-  a.set(key, 'old')
-  net.run(10)
-  return { net, a, b, c, key }
-}
-
-/** Returns the value of a hit, the type of any other outcome, or the code of an error. */
-function textOf(answer: Answer | undefined): string | undefined {
-  if (answer === undefined || answer instanceof Error) return answer?.code
-  return answer.outcome.type === 'hit' ? Buffer.from(answer.outcome.value).toString() : answer.outcome.type
-}
+import type { Sent, SmallNet, SmallNetOptions, SmallNode } from '../small-net.ts'
+import { fleet, textOf } from '../three-nodes.ts'
 
 function hedge(net: SmallNet, replica: SmallNode, key: string): string | undefined {
   const box = replica.get(key, 'hedge')
@@ -95,93 +77,6 @@ test('a coordinator that is cut off acknowledges no write, and builds on the val
   const read = a.get(key)
   net.run(1_500)
   t.equal(textOf(read.answer), 'new')
-})
-
-test('a node that has declared its peers dead claims its ring tokens again when they return', async (t) => {
-  const { net, a, b, key } = fleet()
-  net.fate = ({ from, to }) => (from === 'a' || to === 'a' ? 'lost' : 1)
-  net.setView({ a: 'alive', b: 'dead', c: 'dead' }, ['a'])
-  b.perform(b.engine.unresponsive('a', net.now, b.moment))
-  b.set(key, 'new')
-  net.run(1_000)
-  a.incarnation++
-  net.setView({ a: 'alive', b: 'dead', c: 'dead' }, ['a'])
-  t.equal(a.get(key).answer, undefined, 'it has learned of its own death, and waits for those peers')
-  net.run(3_100)
-  t.equal(textOf(a.get(key).answer), 'old', 'it serves alone again')
-  net.fate = () => 1
-  net.setView(net.all)
-  const read = a.get(key)
-  net.run(1_000)
-  t.equal(textOf(read.answer), 'new')
-})
-
-test('a node that has lost only the other zones waits for them too, unless a peer remains there', async (t) => {
-  for (const [zoneOfC, waits] of [
-    ['first', true],
-    ['third', false],
-  ] as const) {
-    const { net, a, key } = fleet({ zones: { a: 'first', b: 'second', c: zoneOfC } })
-    net.fate = ({ from, to }) => (from === 'b' || to === 'b' ? 'lost' : 1)
-    net.setView({ ...net.all, b: 'dead' }, ['a', 'c'])
-    net.run(1_000)
-    a.incarnation++
-    net.setView({ ...net.all, b: 'dead' }, ['a', 'c'])
-    net.run(2_000)
-    t.equal(textOf(a.get(key).answer), waits ? undefined : 'old')
-    net.run(1_100)
-    t.equal(textOf(a.get(key).answer), 'old')
-  }
-})
-
-test('a node keeps serving when a member returns that it cannot reach', async (t) => {
-  const { net, a, key } = fleet()
-  net.setView({ ...net.all, c: 'dead' }, ['a', 'b'])
-  net.run(1_000)
-  net.fate = ({ from, to }) => ([from, to].sort().join() === 'a,c' ? 'lost' : 1)
-  net.node('c').incarnation++
-  net.setView(net.all)
-  net.run(100)
-  t.equal(textOf(a.get(key).answer), 'old')
-})
-
-test('two nodes that have declared each other dead serve again although their link stays broken', async (t) => {
-  const { net, a, key } = fleet()
-  const [c, keyOfC] = [net.node('c'), net.keyOf('c', ['c', 'a'])]
-  c.set(keyOfC, 'old')
-  net.run(10)
-  net.fate = ({ from, to }) => (from === 'c' || to === 'c' ? 'lost' : 1)
-  net.setView({ ...net.all, c: 'dead' }, ['a', 'b'])
-  net.setView({ a: 'dead', b: 'dead', c: 'alive' }, ['c'])
-  net.run(1_000)
-  a.set(keyOfC, 'new')
-  net.run(1_000)
-  net.fate = ({ from, to }) => ([from, to].sort().join() === 'a,c' ? 'lost' : 1)
-  for (const name of ['a', 'b', 'c']) net.node(name).incarnation++
-  net.setView(net.all)
-  net.run(returnedClaimMsMax - 500)
-  t.equal(a.get(key).answer, undefined, 'the link may only be slow to recover')
-  net.run(1_000)
-  const reads = [a.get(key), c.get(keyOfC)]
-  net.run(100)
-  t.strictSame(
-    reads.map(({ answer }) => textOf(answer)),
-    ['old', 'new'],
-  )
-  t.equal(a.engine.ownershipOf(a.engine.ring.token(keyOfC)), 'none')
-})
-
-test('a node keeps waiting for a holder behind a broken link that it has not declared dead', async (t) => {
-  const { net, a } = fleet()
-  const [c, key] = [net.node('c'), net.keyOf('c', ['c', 'a'])]
-  net.setView({ ...net.all, c: 'dead' }, ['a', 'b'])
-  net.run(1_000)
-  net.fate = ({ from, to }) => ([from, to].sort().join() === 'a,c' ? 'lost' : 1)
-  c.incarnation++
-  net.setView(net.all)
-  net.run(2 * returnedClaimMsMax)
-  const token = a.engine.ring.token(key)
-  t.strictSame([a.engine.ownershipOf(token), c.engine.ownershipOf(token)], ['held', 'claiming'])
 })
 
 test('a new replica declines until it has applied the entries that it was sent', async (t) => {
