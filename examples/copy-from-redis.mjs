@@ -10,7 +10,7 @@ import { Redis } from 'ioredis'
 
 const [redisUrl, nodeUrls, name = 'default'] = process.argv.slice(2)
 const token = variable('RINGHOLD_TOKEN')
-const cache = await Ringhold.fromEnv({ nodes: nodeUrls.split(','), cache: name, valueBytesMax: 8_388_608 }).connect()
+const client = await Ringhold.fromEnv({ nodes: nodeUrls.split(','), cache: name, valueBytesMax: 8_388_608 }).connect()
 const redis = new Redis(redisUrl, { retryStrategy: () => null })
 const counts = { copied: 0, skipped: 0, failed: 0 }
 /** The number of keys of each type that Ringhold does not have. */
@@ -115,7 +115,7 @@ async function copy(key, type) {
     return
   }
   const entry = await readEntry(key, type)
-  const result = entry && (await cache.importEntry(storedKeyOf(key), entry, { ifAbsent: true }))
+  const result = entry && (await client.importEntry(storedKeyOf(key), entry, { ifAbsent: true }))
   counts[result?.stored ? 'copied' : 'skipped']++
 }
 
@@ -141,13 +141,13 @@ async function copyGroup(group, keys) {
   const read = await Promise.all(keys.map(async (each) => ({ ...each, ...(await readEntry(each.key, each.type)) })))
   for (let tries = 0; tries < groupTries; tries++) {
     const askedAt = Date.now()
-    const stored = await cache.getEntry(group)
+    const stored = await client.getEntry(group)
     const isLive = ({ value, expiresAt = Infinity }) => value !== undefined && expiresAt > askedAt
     const kept = stored ? membersOf(Buffer.from(stored.value), askedAt + stored.ttlMs).filter(isLive) : []
     const members = new Map([...read.filter(isLive), ...kept].map((each) => [each.key.toString('latin1'), each]))
     if (members.size === kept.length) return 0
     const condition = stored ? { ifVersion: stored.version } : { ifAbsent: true }
-    const result = await cache.importEntry(group, groupOf([...members.values()]), condition)
+    const result = await client.importEntry(group, groupOf([...members.values()]), condition)
     if (result?.stored) return members.size - kept.length
   }
   throw new Error('the keys of its hash tag keep changing in Ringhold; run the copy again')
@@ -237,4 +237,4 @@ if (hashTagged > 0 && isGrouping === undefined)
     `warning: could not read the cache's settings from /v1/stats; if it has groupByHashTag, Redis clients do not find the ${hashTagged} keys with a hash tag`,
   )
 process.exitCode = counts.failed > 0 ? 1 : 0
-await Promise.all([redis.quit(), cache.close()])
+await Promise.all([redis.quit(), client.close()])

@@ -57,9 +57,9 @@ async function logged(message: string) {
 }
 
 const { urls } = await logged('ready')
-const cache = await Ringhold.connect({ nodes: urls.client })
+const client = await Ringhold.connect({ nodes: urls.client })
 await tracer.startActiveSpan('GET /products', async (request) => {
-  await cache.get('product:1')
+  await client.get('product:1')
   request.end()
 })
 
@@ -69,7 +69,7 @@ const [, traceId, spanId] = traceparent.split('-')
 const parent = trace.setSpanContext(context.active(), { traceId, spanId, traceFlags: 1, isRemote: true })
 tracer.startSpan(`node ${command}`, { kind: SpanKind.SERVER, startTime: time - ms }, parent).end(time)
 
-await cache.close()
+await client.close()
 node.kill()
 
 const finished = exporter.getFinishedSpans()

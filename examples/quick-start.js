@@ -1,12 +1,12 @@
 /** Sets, gets and deletes a key. */
 import { Ringhold } from '@ringhold/sdk'
 
-const cache = await Ringhold.connect({ nodes: process.env.NODES ?? 'http://127.0.0.1:7001' })
+const client = await Ringhold.connect({ nodes: process.env.NODES ?? 'http://127.0.0.1:7001' })
 
-await cache.set('user:42', { name: 'Ada' }, { ttlMs: 60_000 })
-console.log(await cache.get('user:42')) // → { name: 'Ada' }
+await client.set('user:42', { name: 'Ada' }, { ttlMs: 60_000 })
+console.log(await client.get('user:42')) // → { name: 'Ada' }
 
-await cache.delete('user:42')
-console.log(await cache.get('user:42')) // → undefined
+await client.delete('user:42')
+console.log(await client.get('user:42')) // → undefined
 
-await cache.close()
+await client.close()

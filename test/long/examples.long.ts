@@ -48,7 +48,6 @@ async function examplesOf(page: string): Promise<Example[]> {
 function connectTo(cache: string): string {
   return `import { Ringhold } from '@ringhold/sdk'
 const client = await Ringhold.connect({ nodes: ['http://127.0.0.1:7001'], cache: '${cache}' })
-const cache = client
 `
 }
 

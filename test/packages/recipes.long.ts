@@ -8,28 +8,22 @@ import { FreshFolder } from './fresh-folder.ts'
 
 const folder = await FreshFolder.with(t, 'recipes')
 
-/** Writes the first code block below a heading as a module, which gets its client from `globalThis`. */
-function extract(page: string, heading: string, file: string): void {
-  const text = readFileSync(join(root, 'docs', page), 'utf8')
-  const [, code] = new RegExp(`^## ${heading}$.*?^\`\`\`ts\n(.*?)^\`\`\`$`, 'ms').exec(text) ?? []
-  if (code === undefined) throw new Error(`docs/${page} has no code below "${heading}"`)
-  writeModule(code, file)
-}
-
-function writeModule(code: string, file: string): void {
+/** Writes a recipe of examples/recipes as a module, which gets its `client` and `pool` from `globalThis`. */
+function extract(recipe: string, file: string): void {
+  const code = readFileSync(join(root, 'examples/recipes', recipe), 'utf8')
   const compilerOptions = { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ES2022 }
   writeFileSync(join(folder.path, file), ts.transpileModule(code, { compilerOptions }).outputText)
 }
 
 test('20,000 visitors of the GraphQL resolver get their messages, and leave nothing behind', async (t) => {
-  extract('pubsub.md', 'GraphQL subscriptions', 'graphql-recipe.js')
+  extract('graphql.ts', 'graphql-recipe.js')
   const { grownBytes, ...counts } = JSON.parse(await folder.run('node --expose-gc graphql-visitors.js'))
   t.strictSame(counts, { received: { data: { orderChanged: { id: '7', state: 'sent' } } }, left: 20_000, open: 0 })
   t.ok(grownBytes < 20_000 * 50, `the heap has grown by ${grownBytes} bytes`)
 })
 
 test('the recipe for transactions never leaves an old or uncommitted price in the cache', async (t) => {
-  writeModule(readFileSync(join(root, 'examples/recipes/transactions.ts'), 'utf8'), 'transaction-recipe.js')
+  extract('transactions.ts', 'transaction-recipe.js')
   // This program of Debian's package `postgresql` runs a command beside a temporary server.
   const output = await folder.run(['/usr/bin/pg_virtualenv', '-t', process.execPath, 'transactions.js'])
   t.strictSame(JSON.parse(/^\{.*/m.exec(output)?.[0] ?? output), {

@@ -9,7 +9,7 @@ import { WebSocket, WebSocketServer } from 'ws'
 
 const visitorsAtOnce = 100
 const cache = await Ringhold.connect({ nodes: process.env.NODES, timeoutMs: 60_000 })
-globalThis.cache = cache
+globalThis.client = cache
 const { typeDefs, resolvers, announce } = await import('./graphql-recipe.js')
 const server = new WebSocketServer({ host: '127.0.0.1', port: 0 })
 await once(server, 'listening')
