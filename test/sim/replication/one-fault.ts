@@ -54,9 +54,19 @@ export function isIsolated(plan: Plan, { name }: SimNode): boolean {
 export function limitOnReaching({ plan, running }: World, fault: NetworkFault, node: SimNode): string | undefined {
   const dead = running.filter(({ name }) => isGone(node.member(name)?.status ?? 'alive'))
   if (dead.length === 0) return undefined
-  const machines = plan.machines === undefined ? plan.nodes : new Set(plan.machines).size
+  const machines = machinesOf(plan)
   const isHarmless = fault.type === 'outage' && !isIsolated(plan, node) && machines > 2 && machines === plan.nodes
   return isHarmless ? undefined : `${node.name} has declared ${dead[0]?.name} dead ("What falls short", 1)`
+}
+
+/** Returns whether no third node can tell a replica that it is missing writes ("Hedged reads" in the guarantees). */
+export function allowsStaleHedges(plan: Plan): boolean {
+  const fault = networkFaultOf(plan)
+  return fault !== undefined && (fault.type === 'outage' ? machinesOf(plan) : plan.nodes) < 3
+}
+
+function machinesOf({ machines, nodes }: Plan): number {
+  return machines === undefined ? nodes : new Set(machines).size
 }
 
 export function oneFaultPlanOf(seed: number): Plan {

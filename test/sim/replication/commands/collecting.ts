@@ -13,6 +13,7 @@ import { decodeResult } from '#node/operations/wire/program.js'
 import type { OperationResult } from '#node/replication/commands/operation.js'
 import type { KeyLocation } from '#node/store/store.js'
 import { operationOf, type RedisCommand } from '../../../node/replication/operations.ts'
+import { allowsStaleHedges } from '../one-fault.ts'
 import type { Ending } from '../sim-client.ts'
 import type { SimNode } from '../sim-node.ts'
 import { integerBetween, oneOf, type Random, streamOf } from '../streams.ts'
@@ -166,7 +167,8 @@ export class Collecting {
     const members = this.#acknowledged.get(collection) as string[]
     const member = members.at(-1)
     if (member === undefined) return
-    this.#call(collection, [[collection.type === 'hash' ? 'HGET' : 'ZRANK', member]], false, (ending) => {
+    this.#call(collection, [[collection.type === 'hash' ? 'HGET' : 'ZRANK', member]], false, (ending, isHedged) => {
+      if (isHedged && allowsStaleHedges(this.#world.plan)) return
       if (ending.type !== 'hit' || this.#mayBeLost || !oracle.isStrict || !members.includes(member)) return
       this.#world.count('read of a collection')
       const [reply] = decodeResult(ending.value)
@@ -175,7 +177,12 @@ export class Collecting {
   }
 
   /** Sends an operation through a random client, and returns its program. */
-  #call({ name }: Collection, commands: RedisCommand[], isWrite: boolean, end: (ending: Ending) => void): Uint8Array {
+  #call(
+    { name }: Collection,
+    commands: RedisCommand[],
+    isWrite: boolean,
+    end: (ending: Ending, isHedged?: boolean) => void,
+  ): Uint8Array {
     const command = operationOf({ cache: collectionsCache, key: Buffer.from(name) }, commands, isWrite)
     oneOf(this.#random, this.#world.clients).call(name, command, end)
     return command.operation as Uint8Array
