@@ -1,6 +1,6 @@
 /**
  * `npm run bench -- collections` measures small commands on one collection, by its number of elements. All clients use
- * the same key, on three nodes with two copies. The result is the table in docs/performance.md.
+ * the same key, on three nodes with two copies. The result is the table in results.md.
  */
 import { Ringhold } from '@ringhold/sdk'
 import { Redis } from 'ioredis'
