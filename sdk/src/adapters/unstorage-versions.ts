@@ -15,18 +15,19 @@ const limits = { ...defaultLimits, valueBytesMax: Number.POSITIVE_INFINITY }
 export class VersionHeader {
   readonly #text: string
   readonly #bytes: Buffer
-  readonly #encoding: ReturnType<typeof encodingOf>
+  readonly #codec: () => Codec | undefined
 
-  constructor(version: string, codec: Codec | undefined) {
+  /** `codec` returns the codec of the driver's cache, which may not exist before its first use. */
+  constructor(version: string, codec: () => Codec | undefined) {
     this.#text = `ringhold-version ${JSON.stringify(version)}\n`
     this.#bytes = Buffer.from(this.#text)
-    this.#encoding = encodingOf(codec)
+    this.#codec = codec
   }
 
   /** Returns the value to store. Throws RINGHOLD_BAD_VALUE if the value cannot be serialized. */
   add(value: unknown): string | Buffer {
     if (typeof value === 'string') return this.#text + value
-    const { value: body, contentType } = encode(value, { ...this.#encoding, limits })
+    const { value: body, contentType } = encode(value, { ...encodingOf(this.#codec()), limits })
     return Buffer.concat([
       this.#bytes,
       Buffer.from(`${contentType}\n`),
@@ -40,6 +41,10 @@ export class VersionHeader {
     const typeAt = this.#bytes.length
     if (!Buffer.isBuffer(stored) || !this.#bytes.equals(stored.subarray(0, typeAt))) return undefined
     const typeEnd = stored.indexOf('\n', typeAt)
-    return decode(stored.subarray(typeEnd + 1), stored.toString('utf8', typeAt, typeEnd), this.#encoding.codec)
+    return decode(
+      stored.subarray(typeEnd + 1),
+      stored.toString('utf8', typeAt, typeEnd),
+      encodingOf(this.#codec()).codec,
+    )
   }
 }

@@ -6,6 +6,7 @@
  *      useStorage().mount('sessions', ringholdDriver({ name: 'sessions' })) // reads RINGHOLD_NODES on its first use
  */
 import type { Cache } from '../cache-type.ts'
+import { codecOfCache } from '../codecs/codec.ts'
 import { Ringhold } from '../index.ts'
 import type { RingholdOptions } from '../options.ts'
 import { badOption } from '../protocol/bad-option.ts'
@@ -58,7 +59,12 @@ const optionTable: OptionTable = {
     // Nitro passes a mount's whole configuration, which includes the driver's path.
     driver: anyValue,
   },
-  advice: { ...connectionAdvice, ...sameAdvice(['prefix', 'keyPrefix'], 'use `base`'), db: 'use `name`' },
+  advice: {
+    ...connectionAdvice,
+    ...sameAdvice(['prefix', 'keyPrefix'], 'use `base`'),
+    db: 'use `name`',
+    client: 'use `cache: client.cache(name)`',
+  },
 }
 
 type StorageValue = null | string | number | boolean | object
@@ -89,7 +95,7 @@ export function ringholdDriver(options: UnstorageOptions = {}): UnstorageDriver 
   const { base, ttl, version, driver: _, ...connection } = checkedDriverOptions(options)
   const { cache, close } = sourceOf(connection)
   const prefix = prefixOf(base)
-  const header = version === undefined ? undefined : new VersionHeader(version, connection.codec)
+  const header = version === undefined ? undefined : new VersionHeader(version, () => cache()[codecOfCache]())
   const itemOf = (stored: unknown) => (header ? header.remove(stored) : stored) as StorageValue | undefined
   async function set(key: string, given: unknown, item?: ItemOptions): Promise<void> {
     let value = given

@@ -1,6 +1,7 @@
 /** The unstorage driver's client and options. test/packages tests the driver with unstorage, Nuxt and Astro. */
 import { inspect } from 'node:util'
 import { createTestFleet } from '#node/testing/test-fleet.js'
+import { msgpack } from '#sdk/adapters/msgpack.js'
 import { ringholdDriver, type UnstorageDriver, type UnstorageOptions } from '#sdk/adapters/unstorage.js'
 import { json, Ringhold } from '#sdk/index.js'
 import { freePorts } from '#support/free-ports.js'
@@ -173,4 +174,12 @@ test('with a version, a refused value deletes the key, and the options `codec` a
     await t.rejects(driver.setItemRaw('refused', value), { code })
     t.equal(await driver.hasItem('refused'), false)
   }
+})
+
+test('with a version, the codec of an existing cache applies too', async (t) => {
+  const cache = client.cache('packed', { codec: msgpack })
+  const driver = driverOf(t, { cache, version: '1' })
+  await driver.setItemRaw('k', new Map([[1, 2]]))
+  t.match(`${await cache.get('k')}`, /^ringhold-version "1"\napplication\/msgpack\n/)
+  t.strictSame(await driver.getItemRaw('k'), new Map([[1, 2]]))
 })

@@ -267,6 +267,7 @@ await use(
   },
   [
     'Symbol(ringhold.asOneCall)',
+    'Symbol(ringhold.codecOfCache)',
     'Symbol(ringhold.invalidateLater)',
     'Symbol(ringhold.onLateDelete)',
     'Symbol(ringhold.readIfChanged)',
