@@ -6,8 +6,12 @@ export const defaultPrefix = 'rate-limit:'
 
 const advice = {
   ...sameAdvice(['keyPrefix', 'nameSpace'], 'use `prefix`'),
-  ...sameAdvice(['sendCommand', 'redis', 'client'], 'remove it, because the first argument is the connection'),
+  ...sameAdvice(
+    ['sendCommand', 'sendCommandCluster', 'redis', 'client'],
+    'remove it, because the first argument is the connection',
+  ),
   ...sameAdvice(['limit', 'max', 'windowMs', 'timeWindow', 'ttl'], 'pass it to the rate limiter instead of its store'),
+  failOpen: 'pass it to `client.cache(name, options)`',
 }
 
 /** Validates the arguments of the function `subject`, and returns its option `prefix` if that is set. */

@@ -48,8 +48,12 @@ export const clientRules: OptionTable['rules'] = Object.fromEntries(
 
 /** The advice of such an adapter for the options with which Redis clients connect. */
 export const connectionAdvice: Readonly<Record<string, string>> = {
-  ...sameAdvice(['url', 'host', 'port', 'socket', 'cluster'], "use `nodes`, such as 'http://127.0.0.1:7001'"),
-  ...sameAdvice(['username', 'password'], 'use `token`'),
+  ...sameAdvice(
+    ['url', 'host', 'port', 'socket', 'cluster'],
+    "set the variable RINGHOLD_NODES or the option `nodes`, such as 'http://127.0.0.1:7001'",
+  ),
+  ...sameAdvice(['username', 'password'], 'set the variable RINGHOLD_TOKEN or the option `token`'),
+  connectTimeout: 'use `connectTimeoutMs`',
 }
 
 export function sameAdvice(names: readonly string[], advice: string): Record<string, string> {
@@ -79,7 +83,7 @@ export function checkedOptions<Options extends object>(options: Options, table: 
     const rule = Object.hasOwn(rules, name) ? rules[name] : undefined
     if (rule === undefined) {
       const names = Object.keys(rules).join(', ')
-      const valid = names === '' ? 'it takes no options' : `valid options are ${names}`
+      const valid = names === '' ? 'remove it, because there are no options' : `remove it, or use one of ${names}`
       throw badOption(
         `unknown option \`${name}\` for \`${subject}\`; ${Object.hasOwn(advice, name) ? advice[name] : valid}`,
       )
@@ -99,5 +103,6 @@ function shown(value: unknown): string {
 function kindOf(value: unknown): string {
   if (value === undefined || value === null) return String(value)
   if (Array.isArray(value)) return 'an array'
+  if (value instanceof Promise) return 'a promise'
   return typeof value === 'object' ? 'an object' : `a ${typeof value}`
 }

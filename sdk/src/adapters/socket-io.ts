@@ -18,6 +18,7 @@ import {
 } from 'socket.io-adapter'
 import { timeoutMsMax } from '../call-options.ts'
 import type { Ringhold } from '../client.ts'
+import { badOption } from '../protocol/bad-option.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { adapterAccessOf, optional } from '../pubsub/adapter-access.ts'
 import { checkChannel, type PublishOptions } from '../pubsub/arguments.ts'
@@ -81,8 +82,16 @@ interface Shared {
 }
 
 /** Returns the value for Socket.IO's `adapter` option. */
-export function createAdapter(client: Ringhold, options: SocketIoOptions = {}): SocketIoAdapterFactory {
+export function createAdapter(client: Ringhold, options?: SocketIoOptions): SocketIoAdapterFactory
+export function createAdapter(
+  client: Ringhold,
+  options: SocketIoOptions = {},
+  third?: unknown,
+): SocketIoAdapterFactory {
   checkValue(client, aClient, 'createAdapter')
+  // The Redis adapter takes two clients before its options.
+  if (aClient.accepts(options) || third !== undefined)
+    throw badOption('`createAdapter` takes only one client; call `createAdapter(client, options)`')
   const checked = checkedOptions(options, optionTable)
   if (checked.prefix !== undefined) checkChannel(`${checked.prefix}:/`)
   const warn = warningsOf('the Socket.IO adapter')

@@ -50,7 +50,13 @@ const adapters: Record<string, Adapter> = {
   unstorage: {
     create: (options, handle) => storageDriver({ cache: handle, ...options }),
     names: ['name', 'base', 'ttl', 'timeoutMs', 'failOpen', 'token'],
-    foreign: { url: '`nodes`', password: '`token`', prefix: '`base`', db: '`name`' },
+    foreign: {
+      url: 'RINGHOLD_NODES',
+      password: 'RINGHOLD_TOKEN',
+      scanCount: 'remove it',
+      prefix: '`base`',
+      db: '`name`',
+    },
   },
   sessions: {
     create: (options, handle) => sessionStore(handle ?? cache, options),
@@ -123,6 +129,13 @@ test('an option that another one would override is rejected', async (t) => {
     t.throws(() => storageDriver({ cache, ...options }), { code, message: 'has no effect on an existing `cache`' })
   t.throws(() => storageDriver({ ttl: 5, ttlMs: 5 }), { code, message: '`ttl` and `ttlMs`' })
   t.throws(() => storageDriver({ cache: 'pages' } as object), { code, message: 'use `name`' })
+})
+
+test("`createAdapter` rejects the Redis adapter's second client, and a client that was not awaited", async (t) => {
+  const create = createAdapter as (...args: unknown[]) => unknown
+  for (const rest of [[client], [client, { key: 'chat' }], [undefined, { key: 'chat' }]])
+    t.throws(() => create(client, ...rest), { code, message: 'only one client' })
+  t.throws(() => create(Promise.resolve(client)), { code, message: 'not a promise' })
 })
 
 test("the frameworks' own options are accepted", async (t) => {
