@@ -31,11 +31,19 @@ test('Better Auth shares sessions, codes and rate limits, and a TTL of 0 deletes
 test("a session is valid only while its user's list names it, and concurrent changes of that list add up", async (t) => {
   t.strictSame(await resultOf('session-lists.js'), {
     concurrentLogins: [true, true, true, true],
-    afterRevokingOthers: { valid: [true, false, false, false], listed: 1 },
+    afterRevokingOthers: [true, false, false, false],
+    afterLogoutDuringRefresh: false,
+    afterLogoutWithBusyList: false,
     afterLosingTheList: false,
     afterAnotherLogin: [false, true],
     loginDuringLogout: [false, true],
     afterRevokingAll: false,
-    merged: { items: [['long', 2]], outlastsIt: true },
+    merged: {
+      items: [
+        ['short', 1],
+        ['long', 90],
+      ],
+      outlastsIt: true,
+    },
   })
 })

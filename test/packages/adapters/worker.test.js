@@ -24,3 +24,8 @@ test("a worker's event reaches a browser, and the worker ends without a warning"
   expect(output).toEqual({ stdout: '', stderr: '' })
   expect(await event).toEqual([{ id: 7 }])
 })
+
+test('the worker fails if no node is reachable', async () => {
+  const run = promisify(execFile)(process.execPath, ['worker.js'], { env: { RINGHOLD_NODES: 'http://127.0.0.1:0' } })
+  await expect(run).rejects.toMatchObject({ code: 1, stderr: expect.stringContaining('RINGHOLD_NO_NODES') })
+})
