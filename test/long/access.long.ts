@@ -75,7 +75,7 @@ test('a fleet adopts access tokens and then TLS, with no failed call, and doctor
   const anonymous = await deploy({ nodes: urlsWith('http') })
 
   writeTokens('anonymous admin')
-  await restartAll({ RINGHOLD_TOKENS: tokens }, /RINGHOLD_TOKENS is set on n0, but not on n1 and n2/)
+  await restartAll({ RINGHOLD_TOKENS: tokens }, /RINGHOLD_TOKENS is set on n0, but not on n1, n2/)
   const lines = [lineOf('shop', 'shop', ['write']), lineOf('operator', 'operator', ['admin'])]
   writeTokens('anonymous admin', ...lines)
   await allAnswer(200, { authorization: 'Bearer shop' })
@@ -94,7 +94,7 @@ test('a fleet adopts access tokens and then TLS, with no failed call, and doctor
   Object.assign(operator, { RINGHOLD_NODES: urlsWith('https').join(), RINGHOLD_TLS_CA: ca })
   const used = Object.values(encrypted.stats().nodes).map(({ url }) => url)
   t.strictSame(used, urlsWith('https'), 'the client is encrypted while the nodes still advertise http')
-  await restartAll({ RINGHOLD_TLS_OPTIONAL: '' }, /RINGHOLD_TLS_OPTIONAL is set on n1 and n2, but not on n0/)
+  await restartAll({ RINGHOLD_TLS_OPTIONAL: '' }, /RINGHOLD_TLS_OPTIONAL is set on n1, n2, but not on n0/)
   await doctorPasses('--strict')
 
   await applications.at(-1)?.stop()

@@ -44,7 +44,7 @@ function differingVariables(nodes: readonly NodeAccess[]): Finding[] {
     const set = nodes.filter((node) => node[field as keyof typeof variables])
     const unset = nodes.filter((node) => !set.includes(node))
     if (set.length === 0 || unset.length === 0) return []
-    const text = `${variable} is set on ${namesText(set)}, but not on ${namesText(unset)}`
+    const text = `${variable} is set on ${allNamesOf(set)}, but not on ${allNamesOf(unset)}`
     return notice('access-differs', namesOf(nodes), text, advice)
   })
 }
@@ -55,7 +55,7 @@ function differingTokens(nodes: readonly NodeAccess[]): Finding[] {
   const fileOf = ({ tokensDigest }: NodeAccess) => tokensDigest
   const files = [...new Set(guarded.map(fileOf))]
   if (files.length < 2) return []
-  const groups = files.map((file) => `(${namesText(guarded.filter((node) => fileOf(node) === file))})`)
+  const groups = files.map((file) => `(${allNamesOf(guarded.filter((node) => fileOf(node) === file))})`)
   const text = `the access tokens in RINGHOLD_TOKENS differ between nodes: ${groups.join(' vs. ')}`
   const advice =
     'Copy the same file to all nodes, which reload it by themselves. Until then, some nodes accept revoked access tokens, or refuse new ones.'
@@ -88,4 +88,9 @@ function namesOf(nodes: readonly NodeAccess[]): string[] {
 
 function namesText(nodes: readonly NodeAccess[]): string {
   return printable(listText(namesOf(nodes)))
+}
+
+/** Unlike `namesText`, this leaves out no node, because each one may need a correction. */
+function allNamesOf(nodes: readonly NodeAccess[]): string {
+  return printable(namesOf(nodes).join(', '))
 }

@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pino } from 'pino'
+import { accessFindings } from '#cli/fleet/access-findings.js'
 import { diagnose, type Evidence, strictFindings } from '#cli/fleet/diagnosis.js'
 import { gatherEvidence } from '#cli/fleet/evidence.js'
 import type { AccessStats } from '#cli/fleet/node-api.js'
@@ -39,18 +40,25 @@ test('a setting that differs is a notice, which --strict turns into a problem', 
   t.strictSame(findingsIn(fleetOf(guarded, guarded, guarded)), [])
   const local = { ...guarded, isExposed: false }
   for (const [change, text] of [
-    [{ hasTokens: false }, 'RINGHOLD_TOKENS is set on a and b, but not on c'],
-    [{ tokensDigest: 'two' }, 'the access tokens in RINGHOLD_TOKENS differ between nodes: (a and b) vs. (c)'],
-    [{ hasTls: true }, 'RINGHOLD_TLS_CERT is set on c, but not on a and b'],
-    [{ hasCa: true }, 'RINGHOLD_TLS_CA is set on c, but not on a and b'],
-    [{ isTlsMutual: true }, 'RINGHOLD_TLS_MUTUAL is set on c, but not on a and b'],
-    [{ isTlsOptional: true }, 'RINGHOLD_TLS_OPTIONAL is set on c, but not on a and b'],
-    [{ isInsecure: true }, 'RINGHOLD_INSECURE is set on c, but not on a and b'],
+    [{ hasTokens: false }, 'RINGHOLD_TOKENS is set on a, b, but not on c'],
+    [{ tokensDigest: 'two' }, 'the access tokens in RINGHOLD_TOKENS differ between nodes: (a, b) vs. (c)'],
+    [{ hasTls: true }, 'RINGHOLD_TLS_CERT is set on c, but not on a, b'],
+    [{ hasCa: true }, 'RINGHOLD_TLS_CA is set on c, but not on a, b'],
+    [{ isTlsMutual: true }, 'RINGHOLD_TLS_MUTUAL is set on c, but not on a, b'],
+    [{ isTlsOptional: true }, 'RINGHOLD_TLS_OPTIONAL is set on c, but not on a, b'],
+    [{ isInsecure: true }, 'RINGHOLD_INSECURE is set on c, but not on a, b'],
   ] as const) {
     const fleet = fleetOf(local, local, { ...local, ...change })
     t.strictSame(findingsIn(fleet, { isStrict: false }), [`notice access-differs: ${text}`])
     t.strictSame(findingsIn(fleet), [`problem access-differs: ${text}`])
   }
+})
+
+test('a difference names every node, also in a large fleet', async (t) => {
+  const stats = new Map(
+    [...'abcdefghij'].map((name) => [name, statsWith({ access: { ...guarded, hasTls: name < 'f' } })]),
+  )
+  t.match(accessFindings(stats), [{ text: 'is set on a, b, c, d, e, but not on f, g, h, i, j' }])
 })
 
 test('a node of the previous version is left out', async (t) => {
@@ -61,7 +69,7 @@ test('without the admin permission, --strict says that it has not compared the f
   const fleet = fleetOf(hidden, hidden, hidden)
   t.strictSame(findingsIn(fleet, { isStrict: false }), [])
   t.match(findingsIn(fleet), [/^notice access-unchecked: .* a, b and c were not compared/])
-  t.match(findingsIn(fleetOf(guarded, guarded, hidden)), [/^problem .* \(a and b\) vs\. \(c\)$/, /unchecked/])
+  t.match(findingsIn(fleetOf(guarded, guarded, hidden)), [/^problem .* \(a, b\) vs\. \(c\)$/, /unchecked/])
 })
 
 test('a fleet that is open on purpose gets a notice, unless it listens only on loopback', async (t) => {
