@@ -81,7 +81,8 @@ test('a running fleet moves to mutual TLS, and the console reaches it', async (t
   const url = await space.forward(`deployment/${name}-console`, 7070, forwarding.signal)
   const headers = { 'ringhold-console-key': key, 'content-type': 'application/json' }
   const body = JSON.stringify({ token: await shell.run('echo "$RINGHOLD_TOKEN"') })
-  await fetch(`${url}/token`, { method: 'POST', headers, body })
+  const reply = await fetch(`${url}/token`, { method: 'POST', headers, body })
+  t.strictSame([reply.status, await reply.text()], [204, ''], 'the console accepts the access token')
   const listsKey = async () =>
     (await (await fetch(`${url}/v1/caches/default/keys?limit=1000`, { headers })).text()).includes('greeting')
   await t.resolves(until(listsKey, 'the console lists the key', { withinMs: 60_000, everyMs: 1_000 }))
