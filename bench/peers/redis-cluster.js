@@ -7,6 +7,9 @@ const slotCount = 16_384
 
 const product = ['valkey', 'redis'].find((name) => isInstalled(`${name}-server`) && isInstalled(`${name}-cli`))
 
+/** The name of the installed server's command-line client. */
+export const redisCli = `${product}-cli`
+
 /** Returns the installed server's name and version, such as "Valkey 9.1.0", or undefined if there is none. */
 export function redisVersion() {
   if (product === undefined) return undefined
@@ -39,7 +42,7 @@ export async function startRedis(primaries, { copies, folder, tls = undefined })
   const servers = await new Servers(ports, children).listening()
   const trust = tls ? ['--tls', '--cacert', tls.ca] : []
   const cli = (...words) =>
-    execFileSync(`${product}-cli`, [...trust, ...words.map(String)], { encoding: 'utf8', timeout: 120_000 })
+    execFileSync(redisCli, [...trust, ...words.map(String)], { encoding: 'utf8', timeout: 120_000 })
   if (count === 1) {
     // `--cluster create` requires at least three servers.
     cli('-p', ports[0], 'cluster', 'addslots', ...Array(slotCount).keys())
@@ -64,14 +67,14 @@ export async function startRedisPair(folder) {
     ]),
   )
   const servers = await new Servers(ports, children).listening()
-  const info = () => execFileSync(`${product}-cli`, ['-p', String(ports[1]), 'info', 'replication'])
+  const info = () => execFileSync(redisCli, ['-p', String(ports[1]), 'info', 'replication'])
   await servers.until(() => info().includes('master_link_status:up'), 'the replica is in sync')
   return servers
 }
 
 /** Returns whether the installed programs were compiled with TLS, which is optional. */
 function supportsTls() {
-  return spawnSync(`${product}-cli`, ['--help']).output.join('').includes('--tls')
+  return spawnSync(redisCli, ['--help']).output.join('').includes('--tls')
 }
 
 function tlsArguments(port, { ca, cert, key }) {

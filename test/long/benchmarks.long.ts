@@ -15,6 +15,7 @@ t.setTimeout(1_800_000)
 
 const benchmarks = {
   backup: ['2000'],
+  breadth: ['--bytes', '2000', '--elements', '100', '--keys', '2000', '--rounds', '1', '--seconds', '0'],
   collections: ['--sizes', '100', '--rounds', '1', '--seconds', '0.05', '--warm-up', '0'],
   connections: ['--connections', '100', '--rounds', '5'],
   idle: ['1000'],

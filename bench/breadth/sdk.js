@@ -1,0 +1,120 @@
+/** The rows of the SDK. Each baseline is what a user of node-redis writes for one Valkey primary. */
+import { drain, ttlMs } from './inputs.js'
+
+const limitScript = `local count = redis.call('incr', KEYS[1])
+  if count == 1 then redis.call('pexpire', KEYS[1], 1000) end
+  return count`
+const unlockScript = `if redis.call('get', KEYS[1]) == ARGV[1] then redis.call('del', KEYS[1]) end`
+
+/** Returns the keys that match a pattern, from `SCAN`. */
+export async function scanned(client, pattern, pageKeys = 5_000) {
+  const keys = []
+  for await (const page of client.scanIterator({ MATCH: pattern, COUNT: pageKeys })) keys.push(...page)
+  return keys
+}
+
+export function sdk({ cache, valkey }) {
+  const put = (key, value) => valkey.set(key, JSON.stringify(value), { PX: ttlMs })
+  const read = async (key) => JSON.parse(await valkey.get(key))
+
+  function single({ key }) {
+    const limiter = cache.limiter('api', { limit: 1_000_000, periodMs: 1_000 })
+    const lock = async () => {
+      await valkey.set('job', 'me', { NX: true, PX: 30_000 })
+      await valkey.eval(unlockScript, { keys: ['job'], arguments: ['me'] })
+    }
+    return [
+      ['increment', () => cache.increment(key), () => valkey.incr(key)],
+      ['limiter.consume', () => limiter.consume('ada'), () => valkey.eval(limitScript, { keys: ['api:ada'] })],
+      ['withLock', () => cache.withLock('job', () => 1), lock],
+    ]
+  }
+
+  function value({ key, value, store }) {
+    const change = (old) => ({ ...old, at: 1 })
+    const update = async () => {
+      const [, old] = await Promise.all([valkey.watch(key), read(key)])
+      await valkey
+        .multi()
+        .set(key, JSON.stringify(change(old)), { KEEPTTL: true })
+        .exec()
+    }
+    const getOrSet = () => cache.getOrSet(key, () => value, { ttlMs })
+    const getAndTouch = async () => JSON.parse(await valkey.getEx(key, { type: 'PX', value: ttlMs }))
+    const remove = [() => cache.delete(key), () => valkey.del(key)]
+    const storeStale = [() => cache.set(key, value, { ttlMs, staleMs: ttlMs }), store[1]]
+    return [
+      ['set', ...store],
+      ['get', () => cache.get(key), () => read(key)],
+      ['getEntry', () => cache.getEntry(key), () => Promise.all([read(key), valkey.pTTL(key)])],
+      ['has', () => cache.has(key), () => valkey.exists(key)],
+      ['touch', () => cache.touch(key, { ttlMs }), () => valkey.pExpire(key, ttlMs)],
+      ['getAndTouch', () => cache.getAndTouch(key, { ttlMs }), getAndTouch],
+      ['update', () => cache.update(key, change), update],
+      ['getOrSet hit', getOrSet, () => read(key)],
+      ['getOrSet miss', getOrSet, async () => (await read(key)) ?? put(key, value), remove],
+      ['markStale', () => cache.markStale(key), () => valkey.pExpire(key, 1_000), storeStale],
+      ['take', () => cache.take(key), async () => JSON.parse(await valkey.getDel(key)), store],
+      ['delete', ...remove, store],
+      ['exportEntry', () => cache.exportEntry(key), () => valkey.dump(key)],
+      ['publish', () => cache.publish('news', value), () => valkey.publish('news', JSON.stringify(value))],
+    ]
+  }
+
+  function manyKeys({ keys, value, store }) {
+    const remove = [() => cache.deleteMany(keys), () => valkey.del(keys)]
+    const loadAll = (missing) => new Map(missing.map((key) => [key, value]))
+    const load = async () => {
+      await valkey.mGet(keys)
+      await Promise.all(keys.map((key) => put(key, value)))
+    }
+    const invalidate = async () => valkey.del([...(await valkey.sMembers('tag')), 'tag'])
+    return [
+      ['setMany', ...store],
+      ['getMany', () => cache.getMany(keys), async () => (await valkey.mGet(keys)).map((text) => JSON.parse(text))],
+      ['getOrSetMany misses', () => cache.getOrSetMany(keys, loadAll, { ttlMs }), load, remove],
+      ['deleteMany', ...remove, store],
+      ['invalidateTag', () => cache.invalidateTag('all'), invalidate, store],
+    ]
+  }
+
+  function collections({ name, hash, set, board }) {
+    const [fields, members, scores] = [cache.hash(hash), cache.memberSet(set), cache.sortedSet(board)]
+    const topTen = () => valkey.zRangeWithScores(board, 0, 9, { REV: true })
+    let writes = 0
+    return [
+      ['hash.get', () => fields.get(name), () => valkey.hGet(hash, name)],
+      ['hash.set', () => fields.set({ [name]: `${writes++}` }), () => valkey.hSet(hash, name, `${writes++}`)],
+      ['hash.getAll', () => fields.getAll(), () => valkey.hGetAll(hash)],
+      ['memberSet.has', () => members.has(name), () => valkey.sIsMember(set, name)],
+      ['memberSet.count', () => members.count(), () => valkey.sCard(set)],
+      ['memberSet.getAll', () => members.getAll(), () => valkey.sMembers(set)],
+      ['sortedSet.increment', () => scores.increment(name, 3), () => valkey.zIncrBy(board, 3, name)],
+      [
+        'sortedSet.get',
+        () => scores.get(name),
+        () => Promise.all([valkey.zRank(board, name), valkey.zScore(board, name)]),
+      ],
+      ['sortedSet top ten', () => scores.range({ descending: true, limit: 10 }), topTen],
+      ['sortedSet.range', () => scores.range(), () => valkey.zRangeWithScores(board, 0, -1)],
+    ]
+  }
+
+  function wholeCache({ store }) {
+    const prefix = 'few:'
+    const entries = async () => {
+      for await (const keys of valkey.scanIterator({ COUNT: 5_000 })) if (keys.length > 0) await valkey.mGet(keys)
+    }
+    const clear = async () => valkey.unlink(await scanned(valkey, 'few:*'))
+    return [
+      ['keys', () => drain(cache.keys()), () => scanned(valkey, '*')],
+      ['keys with a prefix', () => drain(cache.keys({ prefix })), () => scanned(valkey, 'few:*')],
+      ['entries', () => drain(cache.entries()), entries],
+      ['count', () => cache.count(), () => valkey.dbSize()],
+      ['count with a prefix', () => cache.count({ prefix }), () => scanned(valkey, 'few:*')],
+      ['clear with a prefix', () => cache.clear({ prefix }), clear, store],
+    ]
+  }
+
+  return { name: 'sdk', baseline: 'Valkey', single, value, manyKeys, collections, wholeCache }
+}
