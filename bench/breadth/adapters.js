@@ -2,6 +2,7 @@
  * The rows of the adapters, which are called as their libraries call them. The baseline is the SDK's nearest method.
  * The adapters for Socket.IO and BentoCache's bus add only an envelope to `publish`, and have no rows.
  */
+import { arrayBuffer as bytesOf } from 'node:stream/consumers'
 import { promisify } from 'node:util'
 import { BentoDriver } from '@ringhold/sdk/bentocache'
 import { KeyvRinghold } from '@ringhold/sdk/keyv'
@@ -16,7 +17,7 @@ import {
 import { sessionStore } from '@ringhold/sdk/session'
 import { ringholdDriver } from '@ringhold/sdk/unstorage'
 import flexible from 'rate-limiter-flexible'
-import { drain, ttlMs } from './inputs.js'
+import { drain, once, ttlMs } from './inputs.js'
 
 export function adapters({ cache }) {
   const keyv = new KeyvRinghold(cache)
@@ -58,7 +59,7 @@ export function adapters({ cache }) {
     /** Returns the rows for a write and for a read of what it has written. */
     const pair = (name, write, read, baseline = setText) => [
       [`${name} write`, write, baseline],
-      [`${name} read`, read, get, [once(write), once(baseline)]],
+      [`${name} read`, () => hitOf(read), get, [once(write), once(baseline)]],
     ]
     return [
       ...pair(
@@ -96,7 +97,7 @@ export function adapters({ cache }) {
       ...pair(
         'Next.js component',
         () => components.set(key, component()),
-        () => components.get(key, []),
+        async () => bytesOf((await components.get(key, [])).value),
       ),
       ['Keyv has', () => keyv.has(key), () => cache.has(key)],
       ['unstorage getMeta', () => storage.getMeta(key), () => cache.has(key)],
@@ -130,11 +131,7 @@ export function adapters({ cache }) {
   return { name: 'adapter', baseline: 'SDK', single, value, manyKeys, wholeCache }
 }
 
-/** Returns a function that makes the call only the first time. */
-function once(call) {
-  let result
-  return () => {
-    result ??= call()
-    return result
-  }
+/** Rejects if a read misses, which would look fast. Some adapters do not report a refused write. */
+async function hitOf(read) {
+  if (!(await read())) throw new Error('The read has missed.')
 }

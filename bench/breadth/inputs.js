@@ -21,8 +21,17 @@ export async function drain(items) {
   for await (const _ of items);
 }
 
+/** Returns a function that makes the call only the first time. */
+export function once(call) {
+  let result
+  return () => {
+    result ??= call()
+    return result
+  }
+}
+
 export function* inputsOf(context, { bytes, elements, keys }) {
-  yield { kind: 'single', size: '', key: forwardedKey(context, 'single'), store: [], fill: () => warmUp(context) }
+  yield { kind: 'single', size: '', key: forwardedKey(context, 'single'), store: [] }
   for (const size of [125, bytes]) yield oneValueOf(context, size)
   for (const size of [10, elements]) yield manyKeysOf(context, size)
   for (const size of [10, elements]) yield collectionsOf(context, size)
@@ -35,7 +44,8 @@ function forwardedKey({ cache: { ring }, fleet }, prefix) {
   return times(1_000, (at) => `${prefix}:${at}`).find((key) => !ring.owners(ring.token(key)).includes(fleet.names[0]))
 }
 
-async function warmUp({ cache }) {
+/** Lets V8 compile the common paths of the client and the nodes. */
+export async function warmUp({ cache }) {
   const keys = times(100, (at) => `warm:${at}`)
   for (let round = 0; round < 200; round++)
     await Promise.all(keys.map((key) => cache.set(key, { round }).then(() => cache.get(key))))
@@ -112,7 +122,8 @@ function wholeCacheOf({ cache, valkey, port }, count) {
     return [() => cache.setMany(entries), () => valkey.mSet(entries)]
   }
   const fill = async () => {
-    await Promise.all([port.flushAll(), cache.cache(`db${groupingDatabase}`).clear()])
+    const others = [`db${groupingDatabase}`, 'cleared'].map((name) => cache.cache(name).clear())
+    await Promise.all([port.flushAll(), ...others])
     await valkey.flushAll()
     for (const keys of chunksOf(all, 50_000)) for (const store of storeOf(keys)) await store()
   }

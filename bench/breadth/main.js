@@ -16,7 +16,7 @@ import { median } from '../peers/statistics.js'
 import { adapters } from './adapters.js'
 import { cli } from './cli.js'
 import { http } from './http.js'
-import { inputsOf } from './inputs.js'
+import { inputsOf, warmUp } from './inputs.js'
 import { redisPort } from './redis-port.js'
 import { sdk } from './sdk.js'
 
@@ -72,6 +72,7 @@ const context = {
 console.log(`Node ${process.version}, ${redisVersion()}; ${options.nodes} nodes with two copies and a secret`)
 const interfaces = [sdk, http, redisPort, adapters, cli].map((create) => create(context))
 const results = []
+await warmUp(context)
 for (const input of inputsOf(context, options)) {
   const rows = interfaces.flatMap(({ name, baseline, [input.kind]: rowsOf }) =>
     (rowsOf?.(input) ?? []).map(([feature, ...calls]) => {

@@ -1,5 +1,5 @@
 /** The rows of the SDK. Each baseline is what a user of node-redis writes for one Valkey primary. */
-import { drain, ttlMs } from './inputs.js'
+import { drain, once, ttlMs } from './inputs.js'
 
 const limitScript = `local count = redis.call('incr', KEYS[1])
   if count == 1 then redis.call('pexpire', KEYS[1], 1000) end
@@ -13,9 +13,35 @@ export async function scanned(client, pattern, pageKeys = 5_000) {
   return keys
 }
 
+/** Returns a function that publishes a value, and resolves when a subscriber has it. The first call subscribes. */
+function deliveryOf(subscribe, publish) {
+  let onMessage
+  let subscribed
+  return async (value) => {
+    subscribed ??= subscribe((message) => onMessage(message))
+    await subscribed
+    const received = new Promise((resolve) => {
+      onMessage = resolve
+    })
+    await Promise.all([publish(value), received])
+  }
+}
+
 export function sdk({ cache, valkey }) {
+  const deliveries = [
+    deliveryOf(
+      (receive) => cache.subscribe('heard', ({ value }) => receive(value)),
+      (value) => cache.publish('heard', value),
+    ),
+    deliveryOf(
+      async (receive) => (await valkey.duplicate().connect()).subscribe('heard', (text) => receive(JSON.parse(text))),
+      (value) => valkey.publish('heard', JSON.stringify(value)),
+    ),
+  ]
   const put = (key, value) => valkey.set(key, JSON.stringify(value), { PX: ttlMs })
   const read = async (key) => JSON.parse(await valkey.get(key))
+
+  const near = cache.cache('near', { nearCache: { bytesMax: 16 * 2 ** 20 } })
 
   function single({ key }) {
     const limiter = cache.limiter('api', { limit: 1_000_000, periodMs: 1_000 })
@@ -31,6 +57,7 @@ export function sdk({ cache, valkey }) {
   }
 
   function value({ key, value, store }) {
+    const storeNear = once(() => near.set(`near:${key}`, value))
     const change = (old) => ({ ...old, at: 1 })
     const update = async () => {
       const [, old] = await Promise.all([valkey.watch(key), read(key)])
@@ -47,6 +74,7 @@ export function sdk({ cache, valkey }) {
       ['set', ...store],
       ['get', () => cache.get(key), () => read(key)],
       ['getEntry', () => cache.getEntry(key), () => Promise.all([read(key), valkey.pTTL(key)])],
+      ['get from a near cache', () => near.get(`near:${key}`), () => read(key), [storeNear, () => undefined]],
       ['has', () => cache.has(key), () => valkey.exists(key)],
       ['touch', () => cache.touch(key, { ttlMs }), () => valkey.pExpire(key, ttlMs)],
       ['getAndTouch', () => cache.getAndTouch(key, { ttlMs }), getAndTouch],
@@ -58,11 +86,13 @@ export function sdk({ cache, valkey }) {
       ['delete', ...remove, store],
       ['exportEntry', () => cache.exportEntry(key), () => valkey.dump(key)],
       ['publish', () => cache.publish('news', value), () => valkey.publish('news', JSON.stringify(value))],
+      ['publish and receive', () => deliveries[0](value), () => deliveries[1](value)],
     ]
   }
 
   function manyKeys({ keys, value, store }) {
     const remove = [() => cache.deleteMany(keys), () => valkey.del(keys)]
+    const cleared = cache.cache('cleared')
     const loadAll = (missing) => new Map(missing.map((key) => [key, value]))
     const load = async () => {
       await valkey.mGet(keys)
@@ -74,6 +104,12 @@ export function sdk({ cache, valkey }) {
       ['getMany', () => cache.getMany(keys), async () => (await valkey.mGet(keys)).map((text) => JSON.parse(text))],
       ['getOrSetMany misses', () => cache.getOrSetMany(keys, loadAll, { ttlMs }), load, remove],
       ['deleteMany', ...remove, store],
+      [
+        'clear',
+        () => cleared.clear(),
+        () => valkey.del(keys),
+        [() => cleared.setMany(keys.map((key) => [key, value])), store[1]],
+      ],
       ['invalidateTag', () => cache.invalidateTag('all'), invalidate, store],
     ]
   }
