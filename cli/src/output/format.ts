@@ -2,12 +2,9 @@
 
 const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
 
-/** The number formatter is shared, because creating one is much slower than using it. */
-const counts = new Intl.NumberFormat('en-US')
-
-/** Formats a count with commas as thousands separators. */
+/** Formats a count with commas as thousands separators. Integers avoid `Intl`, whose first use slows every command. */
 export function countText(count: number): string {
-  return counts.format(count)
+  return Number.isSafeInteger(count) ? String(count).replace(/\B(?=(\d{3})+$)/g, ',') : count.toLocaleString('en-US')
 }
 
 /** Formats a byte count in binary units (KiB, MiB, …), rounded to three significant digits. */
@@ -54,7 +51,7 @@ export function durationText(ms: number): string {
 
 /** Formats a latency in milliseconds, rounded to three significant digits: 0.1234 becomes "0.123 ms". */
 export function latencyText(ms: number): string {
-  return `${counts.format(Number(ms.toPrecision(3)))} ms`
+  return `${countText(Number(ms.toPrecision(3)))} ms`
 }
 
 /** Formats a count with its noun in the singular or plural: "1 node", "2 nodes". */

@@ -28,6 +28,7 @@ test('a cell with control characters stays on its line and in its column', async
 test('numbers are formatted independently of the locale', async (t) => {
   const rows: [shown: string, expected: string][] = [
     [countText(1234567), '1,234,567'],
+    [[0, 999, 1_000, -123, -123_456, 1_234.5].map(countText).join(' '), '0 999 1,000 -123 -123,456 1,234.5'],
     [bytesText(0), '0 B'],
     [bytesText(1023), '1023 B'],
     [bytesText(1024), '1.00 KiB'],
