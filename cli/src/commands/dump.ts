@@ -6,9 +6,10 @@ import { failureOf, readFleet } from '../backup/read-fleet.ts'
 import type { Context, Shell } from '../context.ts'
 import { lineOf } from '../fleet/entry-document.ts'
 import { unmatchedPrefixWarning } from '../key-pattern.ts'
+import { BatchedOutput } from '../output/batched-output.ts'
 import { plural } from '../output/format.ts'
 import type { Report } from '../output/report.ts'
-import { progressBar, writeTo } from '../output/terminal.ts'
+import { progressBar } from '../output/terminal.ts'
 import type { Selection } from './keys.ts'
 
 export function addDump(program: Command, shell: Shell): void {
@@ -34,7 +35,7 @@ async function dump(context: Context, { cache, prefix }: Selection, isCacheNamed
   checkCacheName(cache)
   let bar: ReturnType<typeof progressBar>
   let entries = 0
-  let output = Promise.resolve()
+  const output = new BatchedOutput(context.terminal.stdout)
   try {
     const warnings = await readFleet({
       access: context,
@@ -53,10 +54,9 @@ async function dump(context: Context, { cache, prefix }: Selection, isCacheNamed
       onEntry: (_cache, key, entry) => {
         entries++
         bar?.increment()
-        output = output.then(() => writeTo(context.terminal.stdout, `${lineOf(key, entry, entry.askedAt)}\n`))
-        return output
+        return output.add(`${lineOf(key, entry, entry.askedAt)}\n`)
       },
-    })
+    }).finally(() => output.flush())
     if (entries === 0) context.warn(unmatchedPrefixWarning(prefix))
     const hint = isCacheNamed ? '' : '; other caches are not included, but `ringhold backup FILE` saves all of them'
     const summary = `dumped ${plural(entries, 'entry', 'entries')} from cache "${cache}"${hint}`

@@ -9,9 +9,10 @@ import { keyTypeOf } from '../fleet/key-type.ts'
 import { readStale, type StaleEntry, staleCheckMs, stateLabels } from '../fleet/stale-entries.ts'
 import { inspectCache } from '../fleet/with-cache.ts'
 import { KeyPattern, unmatchedPrefixWarning } from '../key-pattern.ts'
+import { BatchedOutput } from '../output/batched-output.ts'
 import { isTerminal } from '../output/escaping.ts'
 import { jsonLine, type Report } from '../output/report.ts'
-import { printable, writeTo } from '../output/terminal.ts'
+import { printable } from '../output/terminal.ts'
 import { showKeySizes } from './key-sizes.ts'
 
 /** The keys that a command applies to: a whole cache, or only its keys with a prefix. */
@@ -120,18 +121,23 @@ export async function listKeys(context: Context, search: Search): Promise<Report
   const { cache, pattern } = search
   checkCacheName(cache)
   const { stdout } = context.terminal
+  const output = new BatchedOutput(stdout)
   let isEmpty = true
   await inspectCache(context, cache, async (target) => {
     const print = (listed: ListedKey) => {
       isEmpty = false
       const type = listed.type === undefined ? '' : `${(listed.state ?? listed.type).padEnd(7)} `
       const label = listed.state === undefined || search.types ? '' : `  (${stateLabels[listed.state]})`
-      return writeTo(stdout, context.format === 'json' ? jsonLine(listed) : `${type}${printable(listed.key)}${label}\n`)
+      return output.add(context.format === 'json' ? jsonLine(listed) : `${type}${printable(listed.key)}${label}\n`)
     }
     const keys = matchingKeys(target, search)
     const isLabelled = search.stale && (context.format === 'json' || isTerminal(stdout))
-    if (search.types || isLabelled) for await (const listed of described(target, keys, search)) await print(listed)
-    else for await (const key of keys) await print({ key })
+    try {
+      if (search.types || isLabelled) for await (const listed of described(target, keys, search)) await print(listed)
+      else for await (const key of keys) await print({ key })
+    } finally {
+      await output.flush()
+    }
     await warnOfStale(context, target, search)
   })
   if (isEmpty && pattern === undefined) context.warn(unmatchedPrefixWarning(search.prefix))
