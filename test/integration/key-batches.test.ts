@@ -16,6 +16,22 @@ import { addNode } from './in-process-fleet.ts'
 const codesOf = async (calls: Promise<unknown>[]) =>
   (await Promise.allSettled(calls)).map((each) => (each.status === 'rejected' ? each.reason.code : 'ok'))
 
+test('a has between the gets of a batch does not make the node send their value again', async (t) => {
+  const node = await addNode(t, [], 'n1')
+  await using client = await Ringhold.connect({ nodes: node.clientUrl, timeoutMs: patienceMs })
+  const value = 'x'.repeat(0.6 * keyBatchBytesMax)
+  await client.set('key', value)
+  const frames = t.capture(Executor.prototype, 'begin', Executor.prototype.begin)
+  const [touch, has] = [() => client.touch('key', { ttlMs: 600_000 }), () => client.has('key')]
+  const get = async () => (await client.get('key')) === value
+  const calls = [touch, touch, has, get, has, get, has, get, touch]
+  t.strictSame(
+    await Promise.all(calls.map((call) => call())),
+    calls.map(() => true),
+  )
+  t.equal(frames().length, 2, 'the first write, and one batch')
+})
+
 test('key batches on a real node', async (t) => {
   const tokens = join(t.testdir({ tokens: 'anonymous write locked:read' }), 'tokens')
   const caches = new Map([['default', { ttlMs: 600_000, valueBytesMax: 100 }]])

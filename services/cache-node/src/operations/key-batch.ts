@@ -162,8 +162,10 @@ class RunningBatch {
   #read({ isWhole, omitsValue }: NodeCommand, entry: BatchEntry | undefined): Outcome {
     if (entry === undefined) return { type: 'miss', reason: this.#version ? 'deleted' : this.#context.missReason }
     const { content, contentType, version, expiresAt, tags } = entry
-    if (!omitsValue && content.length > this.#valueBytesMax) throw tooLarge(content.length, this.#valueBytesMax)
-    const value = omitsValue ? new Uint8Array(0) : bytesOf(content)
+    // A repeated value takes no bytes, and an empty one in between would make the next get send it again.
+    const isOmitted = omitsValue && content !== this.#returned
+    if (!isOmitted && content.length > this.#valueBytesMax) throw tooLarge(content.length, this.#valueBytesMax)
+    const value = isOmitted ? new Uint8Array(0) : bytesOf(content)
     const ttlMs = ttlMsLeft(expiresAt, this.#context.now)
     return { type: 'hit', value, contentType, version, ttlMs, tags: isWhole ? tags : undefined }
   }
