@@ -262,11 +262,11 @@ function checkConnected(caller: Requester): void {
   if (caller?.destroyed) throw new RingholdError('RINGHOLD_TIMEOUT', { detail: 'the client disconnected' })
 }
 
-/** It decodes any Uint8Array, and saves the Buffer that `toString` would need for each key. */
-const { utf8Slice } = Buffer.prototype as { utf8Slice(this: Uint8Array): string }
+/** This method decodes any Uint8Array, and saves the Buffer that `toString` would need for each key. */
+const { utf8Slice } = Buffer.prototype as { utf8Slice(this: Uint8Array, from: number, to: number): string }
 
 function textOf(key: Uint8Array): string {
-  return utf8Slice.call(key)
+  return utf8Slice.call(key, 0, key.length)
 }
 
 function cursorOf({ token, after }: ScanPosition): string {

@@ -85,7 +85,10 @@ export class Request {
   }
 }
 
+/** This method decodes any Uint8Array, and so saves the Buffer that `toString` would need. */
+const { latin1Slice } = Buffer.prototype as { latin1Slice(this: Uint8Array, from: number, to: number): string }
+
 /** Returns bytes as a string with one character per byte. */
-export function latin1Of({ buffer, byteOffset, length }: Uint8Array): string {
-  return Buffer.from(buffer, byteOffset, length).toString('latin1')
+export function latin1Of(bytes: Uint8Array): string {
+  return latin1Slice.call(bytes, 0, bytes.length)
 }

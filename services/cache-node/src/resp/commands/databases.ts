@@ -149,7 +149,8 @@ function* scan(call: Call): Sliced<Work> {
   // is the first token of this call, keep them and fetch another page, so that the scan makes progress.
   const select = (keys: readonly string[], cursor: string | undefined): readonly string[] => {
     const next = nextOf(cursor)
-    return next === first ? keys : keys.filter((key) => tokenOf(key) < next)
+    // The keys are in the order of their ring tokens.
+    return next === first ? keys : keys.slice(0, keys.findLastIndex((key) => tokenOf(key) < next) + 1)
   }
   const listing = new Listing(call, yield* Glob.parse(patternAt === 0 ? everything : request.view(patternAt)))
   return listing.reply(async (step) => {

@@ -24,7 +24,8 @@ const smallListBytes = 4_096
 export function splitKeys({ cache, client }: Call, storedKeys: readonly string[]): { plain: string[]; groups: Key[] } {
   const groups = storedKeys.flatMap((stored) => listedGroupOf(cache, stored) ?? [])
   for (const key of groups) key.token = client.backend.tokenOf(key)
-  return { plain: storedKeys.filter((stored) => hashTagOf(redisKeyOf(stored)) === undefined), groups }
+  const isPlain = (stored: string) => !stored.includes('{') || hashTagOf(redisKeyOf(stored)) === undefined
+  return { plain: storedKeys.filter(isPlain), groups }
 }
 
 /**
