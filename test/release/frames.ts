@@ -53,6 +53,7 @@ export const commands: Readonly<Record<string, ByteCommand>> = {
   delete: { type: 'delete', ...place },
   'delete if version': { type: 'delete', ...place, condition: { type: 'version', versions }, ack: 'one' },
   'get with tags': { type: 'get', ...place, isWhole: true },
+  'get without the value': { type: 'get', ...place, omitsValue: true },
   'set with tags': { type: 'set', ...place, ...text, ttlMs: 600_000, tags },
   'set under a lease': { type: 'set', ...place, ...text, condition: { type: 'lease', versions: [77] } },
   increment: { type: 'increment', ...place, by: -3n },
@@ -153,6 +154,15 @@ export const requests: Readonly<Record<string, PeerRequest>> = {
     from: { token: 9, after: place.key },
     keysMax: 100,
   },
+  'peer: count': {
+    type: 'scan',
+    ring,
+    cache: 'sessions',
+    prefix: bytes('user:'),
+    from: { token: 9, after: place.key },
+    keysMax: 100,
+    isCounting: true,
+  },
   'peer: execute with a guard': {
     type: 'command',
     command: { type: 'delete', ...place },
@@ -187,6 +197,7 @@ export const replies: Readonly<Record<string, PeerReply>> = {
     invalidations,
   },
   'peer: scanned': { type: 'scanned', keys: [place.key], to: 527 },
+  'peer: key counts': { type: 'keyCounts', counts: [{ token: 9, count: 70_000 }], to: 527 },
   'peer: answers to a batch': { type: 'answers', frames: bytes('nested frames') },
   'peer: followed': { type: 'followed', isKnown: true, isEmpty: false, entries: 9, tokens },
 }
