@@ -22,7 +22,9 @@ test('a has between the gets of a batch does not make the node send their value 
   const value = 'x'.repeat(0.6 * keyBatchBytesMax)
   await client.set('key', value)
   const frames = t.capture(Executor.prototype, 'begin', Executor.prototype.begin)
-  const [touch, has] = [() => client.touch('key', { ttlMs: 600_000 }), () => client.has('key')]
+  // Touches with different TTLs cannot be pipelined, so the calls behind the first one travel as a batch.
+  let ttlMs = 600_000
+  const [touch, has] = [() => client.touch('key', { ttlMs: ttlMs++ }), () => client.has('key')]
   const get = async () => (await client.get('key')) === value
   const calls = [touch, touch, has, get, has, get, has, get, touch]
   t.strictSame(

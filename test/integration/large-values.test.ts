@@ -105,8 +105,8 @@ test('has transfers no value, on any path, and counts as a hit', async (t) => {
       t.equal(hits() - before, 4)
       // The calls behind the first write travel as one key batch.
       const [key = ''] = keys
-      const touch = () => client.touch(key, { ttlMs: 600_000 })
-      t.strictSame(await Promise.all([touch(), touch(), client.has(key), touch()]), [true, true, true, true])
+      const touch = (more: number) => client.touch(key, { ttlMs: 600_000 + more })
+      t.strictSame(await Promise.all([touch(1), touch(2), client.has(key), touch(3)]), [true, true, true, true])
     }
   }
 })
