@@ -163,7 +163,7 @@ class RunningBatch {
     if (entry === undefined) return { type: 'miss', reason: this.#version ? 'deleted' : this.#context.missReason }
     const { content, contentType, version, expiresAt, tags } = entry
     // A repeated value takes no bytes, and an empty one in between would make the next get send it again.
-    const isOmitted = omitsValue && content !== this.#returned
+    const isOmitted = omitsValue && (content.length !== this.#returned?.length || bytesOf(content) !== this.#returned)
     if (!isOmitted && content.length > this.#valueBytesMax) throw tooLarge(content.length, this.#valueBytesMax)
     const value = isOmitted ? new Uint8Array(0) : bytesOf(content)
     const ttlMs = ttlMsLeft(expiresAt, this.#context.now)
