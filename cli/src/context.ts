@@ -198,7 +198,7 @@ function withCauseNamed(error: unknown, context: Context): unknown {
     const detail =
       context.token === undefined
         ? 'the command has no access token, but the fleet requires one; set RINGHOLD_TOKEN or pass --token'
-        : 'the fleet does not accept this access token; check the value of --token or RINGHOLD_TOKEN'
+        : 'the fleet does not accept this access token; check the value of --token or RINGHOLD_TOKEN, or unset it for an open fleet'
     return new RingholdError(code, { detail, advice: '`ringhold token` creates access tokens.', cause: error })
   }
   if (

@@ -5,8 +5,11 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { join } from 'node:path'
 import { createServer as createTlsServer } from 'node:tls'
 import { Ringhold, type RingholdOptions } from '@ringhold/sdk'
+import { diagnose } from '#cli/fleet/diagnosis.js'
+import { gatherEvidence } from '#cli/fleet/evidence.js'
 import { lineOf } from '#node/auth/token-list.js'
 import type { CacheNode, NodeConfig } from '#node/index.js'
+import { statsOf } from '#node/status.js'
 import { optionsFrom } from '#sdk/environment.js'
 import { settingsOf } from '#sdk/options.js'
 import { httpsUrlOf } from '#sdk/transport/plaintext.js'
@@ -80,9 +83,19 @@ test('behind a proxy that terminates TLS, the SDK forwards its calls, and the CL
     t.equal(await client.count(), keys.length)
   }
   const warning = await until(() => warnings.args()[0], 'a client has warned')
-  t.match(String(warning[0]), /\(https:\/\/[^ ]+, the address of n\d, cannot be reached\)/)
+  t.match(String(warning[0]), /\(https:\/\/[^ ]+, the address of n\d, cannot be reached\).*give the nodes TLS/)
   t.match(await cli(['get', 'key-1'], { RINGHOLD_NODES: proxy }), { code: 0, stdout: value })
-  t.match(await cli(['members'], { RINGHOLD_NODES: proxy }), { code: 4, stdout: /n1 .*unreachable/ })
+  t.match(await cli(['members'], { RINGHOLD_NODES: proxy }), {
+    code: 4,
+    stdout: /n1 .*unreachable/,
+    stderr: /no TLS at the address of n1/,
+  })
+  const findings = diagnose(await gatherEvidence([proxy], { timeoutMs: patienceMs, token, isHttpsOnly: true }))
+  t.match(findings[0], { text: /^n1 has no TLS at http:/, advice: /Give the nodes TLS/ })
+  t.match(await cli(['backup', join(folder, 'backup')], { RINGHOLD_NODES: proxy }), {
+    code: 2,
+    stderr: /n1 has no TLS.*Give the nodes TLS/,
+  })
   t.strictSame(leaks(), [])
 
   await writer(t, { nodes: nodes[0]?.clientUrl as string })
@@ -107,6 +120,15 @@ test('nodes with optional TLS advertise http, and are reached directly with http
   t.strictSame(leaks(), [])
   for (const words of [['members'], ['get', 'key-1']])
     t.match(await cli(words, { RINGHOLD_NODES: plain, RINGHOLD_TLS_OPTIONAL: 'true' }), { code: 0 })
+})
+
+test("a failed handshake with the other scheme of a member's address is not reported", async (t) => {
+  const {
+    nodes: [first, second],
+  } = await recordedFleet(t)
+  const urls = [httpsUrlOf(second?.peerUrl as string), 'https://127.0.0.1:1']
+  Object.assign(first?.gossiper?.failedHandshakes ?? {}, { list: () => urls.map((url) => ({ url, reason: 'TLS' })) })
+  t.match(statsOf(first as CacheNode).failedHandshakes, [{ url: urls[1] }])
 })
 
 test('`fromEnv` refuses an http address beside the TLS variables, unless TLS is optional', async (t) => {

@@ -19,7 +19,8 @@ const variables = {
 
 export function accessFindings(stats: StatsByNode): Finding[] {
   const nodes = accessIn(stats)
-  return [...differingVariables(nodes), ...differingTokens(nodes), ...openAccess(nodes)]
+  const differences = [...differingVariables(nodes), ...differingTokens(nodes)]
+  return [...(differences.length > 0 ? differences : differingOpenness(nodes)), ...openAccess(nodes)]
 }
 
 /** Returns a notice if nodes have kept their digests from the command, so that their files could not be compared. */
@@ -60,6 +61,16 @@ function differingTokens(nodes: readonly NodeAccess[]): Finding[] {
   const advice =
     'Copy the same file to all nodes, which reload it by themselves. Until then, some nodes accept revoked access tokens, or refuse new ones.'
   return [notice('access-differs', namesOf(guarded), text, advice)]
+}
+
+/** Finds the most dangerous difference between the files without their digests, so without the admin permission. */
+function differingOpenness(nodes: readonly NodeAccess[]): Finding[] {
+  const open = nodes.filter(({ servesAnonymous }) => servesAnonymous)
+  const closed = nodes.filter(({ servesAnonymous }) => !servesAnonymous)
+  if (open.length === 0 || closed.length === 0) return []
+  const text = `clients without an access token are served by ${allNamesOf(open)}, but not by ${allNamesOf(closed)}`
+  const advice = 'The line "anonymous" in RINGHOLD_TOKENS differs. Copy the same file to all nodes.'
+  return [notice('access-differs', namesOf(nodes), text, advice)]
 }
 
 function openAccess(nodes: readonly NodeAccess[]): Finding[] {

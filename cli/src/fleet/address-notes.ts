@@ -1,5 +1,5 @@
 /** Explains why the addresses of a fleet keep a survey from covering all of its members. */
-import { type Survey, shownStatus } from './survey.ts'
+import { type Survey, type SurveyedMember, shownStatus } from './survey.ts'
 
 /** The most names or URLs that a sentence lists. */
 const namedMax = 5
@@ -7,13 +7,24 @@ const namedMax = 5
 const cure =
   'This command needs a separate address for each node: run it where the advertised URLs work, correct RINGHOLD_URL on the nodes, or pass --address-map.'
 
+export const noTlsCure =
+  'This command has only https addresses, so it never uses http. Give the nodes TLS, or run it in their private network with their http:// addresses and without the RINGHOLD_TLS_ variables.'
+
+/** Returns whether a member advertises http, and has shown that it has no TLS when the command tried https there. */
+export function lacksTls({ url, target, silence = '' }: SurveyedMember): boolean {
+  const isPlainPort = /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/.test(silence)
+  return isPlainPort && url.startsWith('http:') && target.url.startsWith('https:')
+}
+
 /** Returns one sentence for each problem, followed by the cure. */
 export function addressNotes({ members, strangers }: Survey): string[] {
   const notes: string[] = []
   const unreachable = members.filter((member) => shownStatus(member) === 'unreachable')
   const misdirected = unreachable.filter(({ isMisdirected }) => isMisdirected).map(({ name }) => name)
   const [only, second] = members.filter(({ view }) => view !== undefined)
-  if (misdirected.length > 0) notes.push(`The address of ${listOf(misdirected)} leads to another node.`, cure)
+  const plain = unreachable.filter(lacksTls).map(({ name }) => name)
+  if (plain.length > 0) notes.push(`There is no TLS at the address of ${listOf(plain)}.`, noTlsCure)
+  else if (misdirected.length > 0) notes.push(`The address of ${listOf(misdirected)} leads to another node.`, cure)
   else if (only && !second && unreachable.length > 0) {
     const names = listOf(unreachable.map(({ name }) => name))
     notes.push(`Only ${only.name} is reachable, at ${only.target.url}, although it lists ${names} as running.`, cure)

@@ -4,6 +4,7 @@ import { messageBytesMax, type Topology } from '@ringhold/sdk/internal/protocol'
 import { bytesText, countText, percentText, plural, secondsText } from '../output/format.ts'
 import { printable } from '../output/terminal.ts'
 import { accessFindings, uncheckedTokens } from './access-findings.ts'
+import { lacksTls, noTlsCure } from './address-notes.ts'
 import { agreementOf } from './agreement.ts'
 import { brokenLinksOf, linkFindings } from './broken-links.ts'
 import { type Finding, type FindingCode, isProblem, notice, problem } from './finding.ts'
@@ -128,9 +129,12 @@ function missingMembers({ survey, stats }: Evidence): Finding[] {
     const { name, url, silence } = member
     const status = shownStatus(member)
     if (status === 'unreachable') {
-      const advice = member.isUnauthorized
-        ? 'Other nodes accept this command, so RINGHOLD_TOKENS differs between nodes. Give all nodes the same file.'
-        : `Other nodes report it as alive. If clients cannot reach ${url}, set RINGHOLD_URL on that node. Otherwise, check whether its process is stalled.`
+      if (lacksTls(member)) return problem('unreachable', [name], `${name} has no TLS at ${url}`, noTlsCure)
+      if (member.isUnauthorized) {
+        const advice = 'Other nodes accept it, so RINGHOLD_TOKENS differs between nodes. Give all nodes the same file.'
+        return problem('unreachable', [name], `${name} refuses this command: ${silence}`, advice)
+      }
+      const advice = `Other nodes report it as alive. If clients cannot reach ${url}, set RINGHOLD_URL on that node. Otherwise, check whether its process is stalled.`
       return problem('unreachable', [name], `${name} is not responding at ${url}: ${silence}`, advice)
     }
     if (status !== 'dead') return []

@@ -11,6 +11,7 @@
  */
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
 import type { Runtime, Timer } from '../time/timers.ts'
+import { isHttpsOnly } from '../transport/plaintext.ts'
 import type { Endpoint, Fleet, Routing } from './fleet.ts'
 import { shuffled } from './fleet-search.ts'
 import type { FleetIdentity } from './identity.ts'
@@ -186,11 +187,16 @@ export class RoutingChoice {
     const example = sample.find((one) => one.forwards || unanswered.has(one))
     const fault = example?.forwards ? 'leads to other nodes too' : 'cannot be reached'
     const reason = example === undefined ? '' : ` (${example.url}, the address of ${example.name}, ${fault})`
+    const advertised = this.#options.fleet.identity?.topology.members.find(({ name }) => name === example?.name)?.url
+    const cure =
+      !example?.forwards && advertised?.startsWith('http:') && isHttpsOnly(this.#options.seeds)
+        ? 'The nodes advertise http, which a client with only https addresses never uses. For direct routing, give the nodes TLS and reachable addresses, or list http:// addresses.'
+        : 'For direct routing, give each node a reachable RINGHOLD_URL, or set `addressMap`.'
     this.#options.warn(
       'RINGHOLD_FORWARDED',
       `The nodes' own addresses do not work from this process${reason}, so the client sends its calls through ${url}. ` +
-        'That adds a hop, and turns off near caches and hedged reads. For direct routing, give each node a reachable ' +
-        "RINGHOLD_URL, or set `addressMap`. To keep this route without the warning, set `routing: 'forwarded'`.",
+        `That adds a hop, and turns off near caches and hedged reads. ${cure} ` +
+        "To keep this route without the warning, set `routing: 'forwarded'`.",
     )
   }
 }

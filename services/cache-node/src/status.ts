@@ -201,8 +201,10 @@ export function accessOf(node: AccessSource, { scope }: Principal): NonNullable<
 function failedHandshakesOf({ gossiper, view, self, config }: StatsSource, now: number): FailedHandshake[] {
   const peers = [...view.values()].filter(({ name }) => name !== self?.name)
   const live = peers.filter(({ status }) => status !== 'dead' && status !== 'left').map(({ urls }) => urls.peer)
+  // With optional TLS, a node tries a seed with both schemes, of which one may fail.
+  const isLive = (url: string) => live.some((own) => own.replace(/^https?/, '') === url.replace(/^https?/, ''))
   const isOwn = (url: string) => url === self?.urls.peer || leadsTo(url, config.host, config.peerPort)
-  return (gossiper?.failedHandshakes.list(now) ?? []).filter(({ url }) => !live.includes(url) && !isOwn(url))
+  return (gossiper?.failedHandshakes.list(now) ?? []).filter(({ url }) => !isLive(url) && !isOwn(url))
 }
 
 function placementOf({ config, ring, machine, self }: StatsSource): NodeStats['placement'] {

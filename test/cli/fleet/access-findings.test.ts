@@ -72,6 +72,11 @@ test('without the admin permission, --strict says that it has not compared the f
   t.match(findingsIn(fleetOf(guarded, guarded, hidden)), [/^problem .* \(a, b\) vs\. \(c\)$/, /unchecked/])
 })
 
+test('one open node among closed ones fails --strict even without the admin permission', async (t) => {
+  const [finding] = findingsIn(fleetOf(hidden, hidden, { ...hidden, servesAnonymous: true }))
+  t.equal(finding, 'problem access-differs: clients without an access token are served by c, but not by a, b')
+})
+
 test('a fleet that is open on purpose gets a notice, unless it listens only on loopback', async (t) => {
   for (const [change, text] of [
     [{ servesAnonymous: true }, /^notice open-access: .* serve clients without an access token: a, b and c$/],
@@ -109,7 +114,12 @@ test('real nodes report their files, also after a reload, and only to the genera
   await rewrite(lines[0] as string)
   t.match(findingsIn(await evidenceOf('ops')), [/^problem .* differ between nodes: \(n1\) vs\. \(n2\)$/])
   const refused = diagnose(await evidenceOf('shop')).find(({ code }) => code === 'unreachable')
-  t.match(refused, { level: 'problem', nodes: ['n2'], advice: /RINGHOLD_TOKENS differs/ })
+  t.match(refused, {
+    level: 'problem',
+    nodes: ['n2'],
+    text: /^n2 refuses this command/,
+    advice: /RINGHOLD_TOKENS differs/,
+  })
 
   const mutual = { cert: '', key: '', ca: '', isMutual: true, isOptional: false }
   for (const [line, tls, servesAnonymous] of [

@@ -43,7 +43,7 @@ test('the refusal names all that is missing, with its commands, and does not adv
     t.strictSame(message.match(/(?<=`)[a-z][^`]+(?=`)/g), cures)
     t.notMatch(message, /INSECURE/)
   }
-  t.match(errorWith({ ...secret, ...optional })?.message, /no certificate while RINGHOLD_TLS_OPTIONAL is set/)
+  t.match(errorWith({ ...secret, ...optional })?.message, /RINGHOLD_TLS_OPTIONAL admits clients without a certificate/)
 })
 
 test('a file in RINGHOLD_TOKEN is refused without its path, unless RINGHOLD_TOKENS is set', async (t) => {

@@ -25,7 +25,16 @@ test('the check passes an ordinary file, and fails for a line that systemd drops
   t.match(check([...ordinary, `RINGHOLD_CACHES='{"a":{}}'`, ''].join('\n')), { status: 0 })
   t.match(check('RINGHOLD_MEMORY=much\n'), { status: 2, stderr: /RINGHOLD_MEMORY=much is not a size/ })
   const dropped = ['export RINGHOLD_ZONE=a', 'RINGHOLD_ZONE a', '"RINGHOLD_ZONE=a"', '\ufeffRINGHOLD_ZONE=a']
-  const lost = [...dropped, '# A path: \\', '; A comment', 'TZ="UTC', "TZ='UTC", 'TZ= "UTC', 'TZ="UTC\\"']
+  const lost = [
+    ...dropped,
+    '# A path: \\',
+    '; A comment',
+    'RINGHOLD_WEIGHT=1 # each',
+    'TZ="UTC',
+    "TZ='UTC",
+    'TZ= "UTC',
+    'TZ="UTC\\"',
+  ]
   for (const line of lost) {
     const { status, stdout } = check(`RINGHOLD_MEMORY=64MiB\n${line}\nRINGHOLD_COPIES=3\n`)
     t.strictSame([status, stdout], [1, 'Correct line 2\n'], line)

@@ -84,7 +84,7 @@ test('a node beyond loopback refuses to start without credentials, and --check s
   const secret = { RINGHOLD_SECRET: 'the-secret-of-this-test' }
   const rows: [env: Record<string, string>, line: RegExp][] = [
     [{ RINGHOLD_HOST: '192.0.2.1' }, /HOST=192\.0\.2\.1 is reachable from other machines, but no secret is set, and/],
-    [{ RINGHOLD_HOST: '0.0.0.0', ...secret }, /^ringhold: RINGHOLD_BAD_CONFIG: .* but clients need no access token/],
+    [{ RINGHOLD_HOST: '0.0.0.0', ...secret }, /^ringhold: RINGHOLD_BAD_CONFIG: .* but RINGHOLD_TOKENS is not set/],
   ]
   for (const [env, line] of rows) {
     const [node, check] = [startProcess(t, { env }), startProcess(t, { env, args: ['--check'] })]

@@ -6,6 +6,7 @@ import { makeCertificates } from '#cli/fleet/certificates.js'
 import { lineOf } from '#node/auth/token-list.js'
 import { commands } from '#node/resp/commands/table.js'
 import { defaultRespTimeouts } from '#node/resp/timeouts.js'
+import { openTokensFile } from '#support/open-tokens.js'
 import { until } from '#support/until.js'
 import { type Test, test } from '#tap'
 import { addNode } from '../../integration/in-process-fleet.ts'
@@ -102,6 +103,15 @@ test('scopes per cache and revocation apply, and refusals and clears are audited
   await node.authorizer.files?.reload(pino({ level: 'silent' }))
   await shop.closed
   t.equal(await slow.one('PING'), '+PONG')
+})
+
+test('the audit log names a client without an access token by its address', async (t) => {
+  const node = await addNode(t, [], 'n1', { respPort: 0, tokens: openTokensFile })
+  const audited: string[] = []
+  node.authorizer.audit.done = (_type, _cache, by) => void audited.push(by)
+  await new RedisClient(t, node.respPort).one('FLUSHDB')
+  await fetch(`${node.clientUrl}/v1/caches/default/keys?all=true`, { method: 'DELETE' })
+  t.strictSame(audited, ['127.0.0.1', '127.0.0.1'])
 })
 
 test('a database that groups hash tags has the permissions of its own cache', async (t) => {

@@ -18,6 +18,7 @@ import { type ChannelAction, forbiddenChannel, mayUseChannel } from './channels.
 import { isForeign, isServed } from './hosts.ts'
 import { type AccessRequest, allowed, forbidden, type Principal, RateLimits, unrestricted } from './principal.ts'
 import { TokenList } from './token-list.ts'
+import { auditNameOf } from './visibility.ts'
 
 /** Paths that need no access token and accept any Host: health probes, and pages for browsers that contain no data. */
 export const openPaths: ReadonlySet<string> = new Set(['/', '/docs', '/openapi.json', '/livez', '/readyz'])
@@ -184,7 +185,7 @@ export class Authorizer {
     this.check(principal, access)
     const { type, cache } = access
     if (type !== 'clear' && type !== 'invalidate') return
-    this.audit.done(type, cache, principal === unrestricted ? String(request.socket.remoteAddress) : principal.name)
+    this.audit.done(type, cache, auditNameOf(principal, request.socket.remoteAddress))
   }
 
   /**

@@ -25,3 +25,9 @@ export function visibleEntries(entries: readonly SlowEntry[], principal: Princip
 export function accessTokenNameOf(principal: Principal): string | undefined {
   return principal === unrestricted ? undefined : principal.name
 }
+
+/** Returns what identifies a client in the audit log: the name of its access token, or its address if it has none. */
+export function auditNameOf(principal: Principal | undefined, address: string | undefined): string {
+  const name = principal && accessTokenNameOf(principal)
+  return name === undefined || name === 'anonymous' ? String(address) : name
+}

@@ -29,8 +29,8 @@ export function exposureErrorOf(config: AccessConfig): RingholdError | undefined
   const lacks: [fault: string, cure: string][] = []
   if (config.secrets.length === 0 && config.secretFile === undefined) lacks.push(['no secret is set', secretCure])
   if (!authenticatesClients(config)) {
-    const optional = config.tls?.isMutual ? ', and no certificate while RINGHOLD_TLS_OPTIONAL is set' : ''
-    lacks.push([`clients need no access token${optional}`, tokensCure])
+    const optional = config.tls?.isMutual ? ' and RINGHOLD_TLS_OPTIONAL admits clients without a certificate' : ''
+    lacks.push([`RINGHOLD_TOKENS is not set${optional}, so anyone could connect`, tokensCure])
   }
   if (lacks.length === 0) return undefined
   return new RingholdError('RINGHOLD_BAD_CONFIG', {

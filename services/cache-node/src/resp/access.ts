@@ -5,7 +5,7 @@ import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Authorizer } from '../auth/authorizer.ts'
 import { mayUseChannel, subscribeGrantsOf } from '../auth/channels.ts'
 import { type AccessRequest, allowed, type Principal, unrestricted } from '../auth/principal.ts'
-import { accessTokenNameOf, visibleEntries } from '../auth/visibility.ts'
+import { accessTokenNameOf, auditNameOf, visibleEntries } from '../auth/visibility.ts'
 import type { SlowEntry } from '../observability/slow-log.ts'
 import { CommandError } from '../operations/wire/errors.ts'
 import type { Grants } from '../pubsub/grants.ts'
@@ -128,9 +128,7 @@ export class Access {
   }
 
   auditClear(cache: string): void {
-    const principal = this.#principal
-    const isNamed = principal !== undefined && principal !== unrestricted
-    this.#authorizer.audit.done('clear', cache, isNamed ? principal.name : String(this.#socket.remoteAddress))
+    this.#authorizer.audit.done('clear', cache, auditNameOf(this.#principal, this.#socket.remoteAddress))
   }
 
   auditRefusal(code: string): void {
