@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events'
-import type { LateDelete } from './call/late-deletes.ts'
-import type { LateInvalidation } from './call/late-invalidations.ts'
+import type { LateDelete } from './call/late/late-deletes.ts'
+import type { LateInvalidation } from './call/late/late-invalidations.ts'
 import { isTlsAdvice } from './protocol/connection-advice.ts'
 import type { RingholdError } from './protocol/index.ts'
 import { captureContext, currentContext, type EventContext, ofListener } from './time/async-context.ts'

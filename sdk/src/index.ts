@@ -1,12 +1,27 @@
 export type { Cache } from './cache-type.ts'
-export type { LateDelete } from './call/late-deletes.ts'
-export type { LateInvalidation } from './call/late-invalidations.ts'
+export type { LateDelete } from './call/late/late-deletes.ts'
+export type { LateInvalidation } from './call/late/late-invalidations.ts'
 export type { CacheOptions, CallOptions, EntryOptions, ManyOptions, NearCacheOptions } from './call-options.ts'
 export { Ringhold } from './client.ts'
 export type { ClientStats } from './client-state.ts'
 export type { Codec } from './codecs/codec.ts'
 export { json } from './codecs/default-json.ts'
 export { typedJson } from './codecs/typed-json.ts'
+export type { ChangeOptions, ChangeResult, CollectionOptions } from './collections/collection.ts'
+export type { FieldsOf, FieldType, FieldTypes, NumberFieldsOf } from './collections/field-types.ts'
+export type { Hash } from './collections/hash.ts'
+export type { ConsumeOptions, Limiter, LimitPolicy, LimitResult } from './collections/limiter.ts'
+export { limitHeaders } from './collections/limiter.ts'
+export type { MemberSet } from './collections/member-set.ts'
+export type {
+  RangeOptions,
+  RankOptions,
+  ScoreOptions,
+  ScoreRangeOptions,
+  SortedSet,
+  SortedSetOptions,
+  TrimOptions,
+} from './collections/sorted-set.ts'
 export type {
   CountOptions,
   DeleteOptions,
@@ -25,21 +40,6 @@ export type { KeysOptions, ListOptions } from './listing.ts'
 export type { LoadContext, LoadedValues, LoadOptions, WrapOptions } from './loading/get-or-set.ts'
 export type { LockContext, LockOptions, LockResult } from './locking/with-lock.ts'
 export type { NearCacheStats } from './near-cache/near-caches.ts'
-export type { ChangeOptions, ChangeResult, CollectionOptions } from './operations/collection.ts'
-export type { FieldsOf, FieldType, FieldTypes, NumberFieldsOf } from './operations/field-types.ts'
-export type { Hash } from './operations/hash.ts'
-export type { ConsumeOptions, Limiter, LimitPolicy, LimitResult } from './operations/limiter.ts'
-export { limitHeaders } from './operations/limiter.ts'
-export type { MemberSet } from './operations/member-set.ts'
-export type {
-  RangeOptions,
-  RankOptions,
-  ScoreOptions,
-  ScoreRangeOptions,
-  SortedSet,
-  SortedSetOptions,
-  TrimOptions,
-} from './operations/sorted-set.ts'
 export type { RingholdOptions } from './options.ts'
 export {
   type Ack,

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { RateLimits } from '#node/auth/principal.js'
-import { jobInFlightMax } from '#sdk/call/backlog.js'
+import { jobInFlightMax } from '#sdk/call/bursts/backlog.js'
 import { type Cache, RingholdError } from '#sdk/index.js'
 import { patienceMs } from '#support/until.js'
 import { test } from '#tap'

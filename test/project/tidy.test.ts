@@ -258,7 +258,7 @@ test('the check of the floors detects imports that lead sideways or upwards', as
 /** The folders and files of the SDK, from the top. Each imports only from those that come after it. */
 const sdkLayers = [
   ['adapters', 'index', 'client', 'environment', 'validated-cache', 'cache-type', 'cache', 'client-state'],
-  ['locking', 'updating', 'loading', 'operations', 'pubsub', 'listing', 'own-copy', 'cache-context', 'validation'],
+  ['locking', 'updating', 'loading', 'collections', 'pubsub', 'listing', 'own-copy', 'cache-context', 'validation'],
   [
     'engine',
     'options',

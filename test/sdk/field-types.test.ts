@@ -1,7 +1,7 @@
 /** packages/adapters/schemas.test.js tests the fields of hashes with real schemas. */
 
+import { decodeField } from '#sdk/collections/field-types.js'
 import type { StandardSchema } from '#sdk/index.js'
-import { decodeField } from '#sdk/operations/field-types.js'
 import { test } from '#tap'
 
 test('a schema that converts a field to a BigInt gets every digit', async (t) => {

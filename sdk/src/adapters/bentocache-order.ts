@@ -4,7 +4,7 @@
  * share this state.
  */
 import type { Cache } from '../cache-type.ts'
-import { type LateDelete, onLateDelete } from '../call/late-deletes.ts'
+import { type LateDelete, onLateDelete } from '../call/late/late-deletes.ts'
 
 /**
  * The buses' first attempts to subscribe, while they are in flight. The driver waits for them, because BentoCache does

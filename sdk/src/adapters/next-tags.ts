@@ -12,7 +12,7 @@
 import { createHash } from 'node:crypto'
 import type { Cache } from '../cache-type.ts'
 import { callSites } from '../call/deadlocks.ts'
-import { type AdapterStep, invalidateLater } from '../call/late-invalidations.ts'
+import { type AdapterStep, invalidateLater } from '../call/late/late-invalidations.ts'
 import { patientRead } from '../call-options.ts'
 import { uncountedOption } from '../protocol/command.ts'
 import { RingholdError } from '../protocol/errors.ts'

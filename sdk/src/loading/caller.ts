@@ -3,7 +3,7 @@
  * another caller's load, or that of its own load.
  */
 
-import type { Job } from '../call/bursts.ts'
+import type { Job } from '../call/bursts/bursts.ts'
 import { Task } from '../call/deadlocks.ts'
 import { copyOfEncoded, type Encoded, lacksCodecFor } from '../codecs/codec.ts'
 import { RingholdError, type Version } from '../protocol/index.ts'

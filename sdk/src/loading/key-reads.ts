@@ -1,8 +1,8 @@
 /** Reads the keys of a loading call from the near cache or the fleet, and says whether their values are fresh. */
 
 import { decoderOfCall } from '../cache-context.ts'
-import { settingsAfterWait } from '../call/delayed-calls.ts'
-import { coveredMiss } from '../call/late-invalidations.ts'
+import { coveredMiss } from '../call/late/late-invalidations.ts'
+import { settingsAfterWait } from '../call/order/delayed-calls.ts'
 import { lacksCodecFor } from '../codecs/codec.ts'
 import { jsonType } from '../codecs/default-json.ts'
 import { freezeTyped, frozen } from '../codecs/shared-values.ts'

@@ -8,7 +8,7 @@
  * Such a fresh value may be the old one after a touch, or come from an earlier load, so the key is loaded again,
  * unless the loaded value itself was refused.
  */
-import { coveredMiss } from '../call/late-invalidations.ts'
+import { coveredMiss } from '../call/late/late-invalidations.ts'
 import { getWithTagsCommand } from '../commands.ts'
 import { badOption } from '../protocol/bad-option.ts'
 import { type GetCommand, keptOf, lockType, RingholdError } from '../protocol/index.ts'

@@ -11,7 +11,7 @@
  */
 
 import { Task } from '../call/deadlocks.ts'
-import { keyIdOf } from '../call/key-order.ts'
+import { keyIdOf } from '../call/order/key-order.ts'
 import type { Encoded } from '../codecs/codec.ts'
 import { type GetCommand, InFlightMap, type Leasing, type RingholdError, type Version } from '../protocol/index.ts'
 import type { Runtime } from '../time/timers.ts'

@@ -1,6 +1,6 @@
 /** Bursts and overload against one node that needs time for each command. */
 
-import { backlogBytesMax, backlogCallsMax } from '#sdk/call/backlog.js'
+import { backlogBytesMax, backlogCallsMax } from '#sdk/call/bursts/backlog.js'
 import type { RingholdOptions } from '#sdk/options.js'
 import { test } from '#tap'
 import { failed, offer, timed } from '../../sim/sdk/open-load.ts'

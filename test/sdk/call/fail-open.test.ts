@@ -1,4 +1,4 @@
-import { lateDeletesMax } from '#sdk/call/late-deletes.js'
+import { lateDeletesMax } from '#sdk/call/late/late-deletes.js'
 import { Ringhold, RingholdError } from '#sdk/index.js'
 import { until } from '#support/until.js'
 import { test } from '#tap'

@@ -1,4 +1,4 @@
-import { KeyQueue, type QueuedCall, type WaitResult } from '#sdk/call/key-queue.js'
+import { KeyQueue, type QueuedCall, type WaitResult } from '#sdk/call/order/key-queue.js'
 import type { Command } from '#sdk/protocol/index.js'
 import { test } from '#tap'
 

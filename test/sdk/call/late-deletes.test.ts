@@ -1,4 +1,4 @@
-import { LateDeletes } from '#sdk/call/late-deletes.js'
+import { LateDeletes } from '#sdk/call/late/late-deletes.js'
 import { systemRuntime } from '#sdk/time/timers.js'
 import { test } from '#tap'
 

@@ -1,5 +1,5 @@
 import { inspect } from 'node:util'
-import { jobInFlightMax } from '#sdk/call/backlog.js'
+import { jobInFlightMax } from '#sdk/call/bursts/backlog.js'
 import { Ringhold, RingholdPartialError } from '#sdk/index.js'
 import { RingholdError } from '#sdk/protocol/index.js'
 import { patienceMs } from '#support/until.js'

@@ -1,6 +1,6 @@
 /** Tests which typed operations the client sends without waiting for earlier writes to their key. */
 
-import { canPipeline, isOverwrite } from '#sdk/call/key-order.js'
+import { canPipeline, isOverwrite } from '#sdk/call/order/key-order.js'
 import { type Command, encodeOperation, type Operation } from '#sdk/protocol/index.js'
 import { test } from '#tap'
 

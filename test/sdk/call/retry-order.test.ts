@@ -1,5 +1,5 @@
 /** Loses one attempt among the writes of a key, in virtual time. key-order.test.ts draws such cases on real sockets. */
-import { isBatch } from '#sdk/call/key-order.js'
+import { isBatch } from '#sdk/call/order/key-order.js'
 import type { Command } from '#sdk/protocol/index.js'
 import { lockType } from '#sdk/protocol/lock.js'
 import { test } from '#tap'

@@ -1,6 +1,6 @@
 /** Runs the real client in virtual time, against a scripted node in place of its connections. */
 import { Cache } from '#sdk/cache.js'
-import { isBatch } from '#sdk/call/key-order.js'
+import { isBatch } from '#sdk/call/order/key-order.js'
 import { clientStateOf } from '#sdk/client-state.js'
 import { Engine } from '#sdk/engine.js'
 import { type RingholdOptions, settingsOf } from '#sdk/options.js'

@@ -1,4 +1,4 @@
-import { WaitingWrites } from '#sdk/call/waiting-writes.js'
+import { WaitingWrites } from '#sdk/call/bursts/waiting-writes.js'
 import { type Command, packTags } from '#sdk/protocol/index.js'
 import { test } from '#tap'
 import { settlesAtOnce } from '../event-order.ts'

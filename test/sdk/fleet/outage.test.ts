@@ -1,5 +1,5 @@
 import { Cache } from '#sdk/cache.js'
-import { lateInvalidationsMax } from '#sdk/call/late-invalidations.js'
+import { lateInvalidationsMax } from '#sdk/call/late/late-invalidations.js'
 import { clientStateOf } from '#sdk/client-state.js'
 import { Engine } from '#sdk/engine.js'
 import { settingsOf } from '#sdk/options.js'

@@ -7,7 +7,7 @@
  * result names the members that it has run. The others return to the queue.
  */
 
-import type { Endpoint } from '../fleet/fleet.ts'
+import type { Endpoint } from '../../fleet/fleet.ts'
 import {
   ackOf,
   encodeKeyBatch,
@@ -15,10 +15,10 @@ import {
   RingholdError,
   readKeyBatchResult,
   type SetCommand,
-} from '../protocol/index.ts'
-import { cancel } from '../transport/attempt.ts'
-import type { Call } from './call.ts'
-import { Delivery, type DeliveryParts } from './delivery.ts'
+} from '../../protocol/index.ts'
+import { cancel } from '../../transport/attempt.ts'
+import type { Call } from '../call.ts'
+import { Delivery, type DeliveryParts } from '../delivery.ts'
 import { isOverwrite, isWrite, runLengthOf } from './key-order.ts'
 
 /**

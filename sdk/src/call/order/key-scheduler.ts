@@ -3,12 +3,13 @@
  * (key-queue.ts) while one of its calls waits or is being retried, or its coordinator has failed. It decides when a
  * call may be sent, and recovery.ts decides where to.
  */
-import type { Endpoint } from '../fleet/fleet.ts'
-import { type Command, type Outcome, type RingholdError, unpackTags } from '../protocol/index.ts'
-import { soon } from '../time/timers.ts'
-import { type AttemptFailure, cancel } from '../transport/attempt.ts'
-import { isExcused } from './blame.ts'
-import type { Delivery, DeliveryParts } from './delivery.ts'
+import type { Endpoint } from '../../fleet/fleet.ts'
+import { type Command, type Outcome, type RingholdError, unpackTags } from '../../protocol/index.ts'
+import { soon } from '../../time/timers.ts'
+import { type AttemptFailure, cancel } from '../../transport/attempt.ts'
+import { isExcused } from '../blame.ts'
+import type { Delivery, DeliveryParts } from '../delivery.ts'
+import { type FailedDelete, lateDeletesMax } from '../late/late-deletes.ts'
 import { busyKeyError } from './key-capacity.ts'
 import {
   batchOf,
@@ -21,7 +22,6 @@ import {
   versionOf,
 } from './key-order.ts'
 import { type Combine, KeyQueue, type KnownRoute, type WaitResult } from './key-queue.ts'
-import { type FailedDelete, lateDeletesMax } from './late-deletes.ts'
 
 export class KeyScheduler {
   readonly #parts: DeliveryParts

@@ -7,14 +7,14 @@
  * with the job's replies, so a job of any size succeeds while the nodes keep answering. Once a key has timed out, the
  * job gives up those that had to wait. Otherwise a silent node would cost one timeout for every window.
  */
-import type { CallSettings, ManyOptions } from '../call-options.ts'
-import { type Command, type OutcomeOf, RingholdError, withUnknownOutcome } from '../protocol/index.ts'
-import { soon } from '../time/timers.ts'
-import { traceFailure } from '../tracing/channels.ts'
+import type { CallSettings, ManyOptions } from '../../call-options.ts'
+import { type Command, type OutcomeOf, RingholdError, withUnknownOutcome } from '../../protocol/index.ts'
+import { soon } from '../../time/timers.ts'
+import { traceFailure } from '../../tracing/channels.ts'
+import { Call } from '../call.ts'
+import { isWrite } from '../order/key-order.ts'
 import { type BacklogParts, unsentErrorOf } from './backlog.ts'
 import { Job } from './bursts.ts'
-import { Call } from './call.ts'
-import { isWrite } from './key-order.ts'
 
 /** `onProgress` is called after every so many keys. */
 const progressKeys = 1_000

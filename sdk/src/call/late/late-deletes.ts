@@ -7,10 +7,10 @@
  * A tag invalidation that has failed open is retried with them (late-invalidations.ts).
  */
 
-import { type DeleteCommand, RingholdError } from '../protocol/index.ts'
-import { type EventContext, ofListener } from '../time/async-context.ts'
-import { type Runtime, Waiters } from '../time/timers.ts'
-import { keyIdOf } from './key-order.ts'
+import { type DeleteCommand, RingholdError } from '../../protocol/index.ts'
+import { type EventContext, ofListener } from '../../time/async-context.ts'
+import { type Runtime, Waiters } from '../../time/timers.ts'
+import { keyIdOf } from '../order/key-order.ts'
 import { type AdapterStep, LateInvalidations, type LateInvalidationsOptions } from './late-invalidations.ts'
 
 /** The most failed deletes that wait for a retry. Beyond that, the oldest one is dropped. */

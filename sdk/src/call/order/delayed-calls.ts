@@ -3,12 +3,12 @@
  * delete would be sent first, and the delayed write would undo it.
  */
 
-import type { CallSettings } from '../call-options.ts'
-import { type Command, RingholdError } from '../protocol/index.ts'
-import { type TimedClient, untilAborted, untilDeadline } from '../time/aborts.ts'
-import { errorOfCommand } from './failed-calls.ts'
+import type { CallSettings } from '../../call-options.ts'
+import { type Command, RingholdError } from '../../protocol/index.ts'
+import { type TimedClient, untilAborted, untilDeadline } from '../../time/aborts.ts'
+import { errorOfCommand } from '../failed-calls.ts'
+import type { WholeCalls } from '../whole-calls.ts'
 import { isWrite, keyIdOf } from './key-order.ts'
-import type { WholeCalls } from './whole-calls.ts'
 
 export interface DelayingClient extends TimedClient {
   readonly wholeCalls: WholeCalls

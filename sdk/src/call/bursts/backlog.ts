@@ -8,17 +8,17 @@
  *
  * A waiting call has not begun, so the rest of the client does not know it, and its default timeout has not started.
  */
-import type { CallSettings, WaitsFor } from '../call-options.ts'
-import { RingholdError } from '../protocol/index.ts'
-import { offAbort, onAbort } from '../time/aborts.ts'
-import { Alarm, Deadlines } from '../time/deadlines.ts'
-import { soon } from '../time/timers.ts'
+import type { CallSettings, WaitsFor } from '../../call-options.ts'
+import { RingholdError } from '../../protocol/index.ts'
+import { offAbort, onAbort } from '../../time/aborts.ts'
+import { Alarm, Deadlines } from '../../time/deadlines.ts'
+import { soon } from '../../time/timers.ts'
+import { Call, type CallParts } from '../call.ts'
+import { deadlineOf, never, type TimeoutSettings } from '../deadline.ts'
+import { isWrite } from '../order/key-order.ts'
+import type { WholeCalls } from '../whole-calls.ts'
 import { type Bursts, burstBytesMin, burstCallsMin, type Job } from './bursts.ts'
-import { Call, type CallParts } from './call.ts'
-import { deadlineOf, never, type TimeoutSettings } from './deadline.ts'
-import { isWrite } from './key-order.ts'
 import { WaitingWrites } from './waiting-writes.ts'
-import type { WholeCalls } from './whole-calls.ts'
 
 /** The most calls of bursts that wait, and the bytes of their values. The keys of multi-key calls do not count. */
 export const backlogCallsMax = 1_000_000

@@ -23,7 +23,7 @@ import {
   type TouchCommand,
   typedOf,
   type Written,
-} from '../protocol/index.ts'
+} from '../../protocol/index.ts'
 
 /** Calls in flight are spread over this many lists by ring token. Keys that share a list only slow its search. */
 const listCount = 4_096

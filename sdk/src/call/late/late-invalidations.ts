@@ -14,8 +14,8 @@ import {
   RingholdError,
   typedOf,
   unpackTags,
-} from '../protocol/index.ts'
-import { isOverwrite, isWrite, keyIdOf } from './key-order.ts'
+} from '../../protocol/index.ts'
+import { isOverwrite, isWrite, keyIdOf } from '../order/key-order.ts'
 
 /** The most tags that wait for a retry, besides the deletes. Beyond that, the oldest one is dropped. */
 export const lateInvalidationsMax = 10_000

@@ -10,10 +10,10 @@
  * Only a bursting client lets calls wait at its in-flight limit, and an overloaded one extends no timeouts.
  */
 
-import type { CallSettings } from '../call-options.ts'
-import type { Deadlines } from '../time/deadlines.ts'
-import { afterMicrotasks, type Runtime } from '../time/timers.ts'
-import { type IterationFacts, type JobFacts, never } from './deadline.ts'
+import type { CallSettings } from '../../call-options.ts'
+import type { Deadlines } from '../../time/deadlines.ts'
+import { afterMicrotasks, type Runtime } from '../../time/timers.ts'
+import { type IterationFacts, type JobFacts, never } from '../deadline.ts'
 
 /** A job is a burst from this many calls or bytes. They are also the units in which unfinished work is measured. */
 export const burstCallsMin = 1_000

@@ -8,7 +8,7 @@
  * it would miss its deadline even at the fastest of the recent round trips. This is a pure state machine that takes the
  * time as an argument.
  */
-import { type Command, keyBatchBytesMax, keyBatchCommandsMax, RingholdError } from '../protocol/index.ts'
+import { type Command, keyBatchBytesMax, keyBatchCommandsMax, RingholdError } from '../../protocol/index.ts'
 import { batchedBytesOf, canPipeline, isWrite, type WaitingCall } from './key-order.ts'
 
 /** The number of recent round trips that the estimate uses. It needs a few, because one may contain a pause. */

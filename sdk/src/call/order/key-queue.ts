@@ -16,7 +16,7 @@
  * flight bound a queue.
  */
 
-import type { RingholdError, Version } from '../protocol/index.ts'
+import type { RingholdError, Version } from '../../protocol/index.ts'
 import { KeyCapacity } from './key-capacity.ts'
 import { canPipeline, isBatch, isWrite, runLengthOf, type WaitingCall } from './key-order.ts'
 

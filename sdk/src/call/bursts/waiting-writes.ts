@@ -2,8 +2,8 @@
  * The unfinished writes of bursts or of the backlog, by cache and tag. A call on a whole cache uses another
  * connection, so it waits here for the earlier writes that it would otherwise overtake.
  */
-import { type Command, typedOf, unpackTags } from '../protocol/index.ts'
-import { isWrite, keyIdOf } from './key-order.ts'
+import { type Command, typedOf, unpackTags } from '../../protocol/index.ts'
+import { isWrite, keyIdOf } from '../order/key-order.ts'
 
 /** Writes whose end is awaited together. Once a call waits for a group, later writes form a new one. */
 interface Group {
