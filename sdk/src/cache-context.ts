@@ -1,6 +1,6 @@
 import type { CacheSettings } from './call-options.ts'
 import type { Target } from './commands.ts'
-import type { Engine } from './engine.ts'
+import type { FeatureEngine } from './engine.ts'
 import type { NearCache } from './near-cache/near-cache.ts'
 import type { Command } from './protocol/index.ts'
 import type { ValueDecoders } from './results.ts'
@@ -9,7 +9,7 @@ import type { Validator } from './validation/validator.ts'
 
 /** A cache's settings together with the client state that all its features need. */
 export interface CacheContext {
-  readonly engine: Engine
+  readonly engine: FeatureEngine
   readonly target: Target
   readonly settings: CacheSettings
   readonly near: NearCache | undefined

@@ -136,7 +136,7 @@ export class Ringhold extends CacheClass {
     const engine = this.#engine
     const settings = strictSettingsOf(options, { ...engine.settings, signal: undefined })
     try {
-      await engine.runWhole(() => pingFleet(engine, settings))
+      await engine.calls.runWhole(() => pingFleet(engine.calls, settings))
     } catch (error) {
       throw errorOfCall(error, { command: 'ping', options })
     }

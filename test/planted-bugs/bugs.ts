@@ -882,7 +882,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'an invalidation that failed open is not retried',
     caughtBy: outageTest(/not ok .*a removed value was served/),
     file: '#sdk/listing.js',
-    find: 'engine.lateDeletes.addTags(cache, tags);',
+    find: 'engine.calls.lateDeletes.addTags(cache, tags);',
     replace: ';',
   },
   {
@@ -923,7 +923,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "a limiter allows the calls that its key's queue refuses",
     caughtBy: testOf('sdk/call/busy-key.test', 'with round trips of 10 to 30 ms'),
-    file: '#sdk/engine.js',
+    file: '#sdk/call/calls.js',
     find: 'isKeyBusy ? decoder.whenKeyBusy : undefined',
     replace: 'undefined',
   },

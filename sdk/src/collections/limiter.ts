@@ -106,7 +106,7 @@ export class Limiter {
     const settings = this.#settingsOf(options, readNames)
     const command = deleteCommand(target, this.#keyOf(id), noOptions)
     try {
-      return await engine.run(command, settings, deleteDecoder)
+      return await engine.calls.run(command, settings, deleteDecoder)
     } catch (error) {
       throw errorOfCommand(error, command, settings)
     }

@@ -42,7 +42,7 @@ export function sendRead<Type extends OperationType, Result>(
     const typed = requestOf(context, operation as Operation)
     const command: GetCommand = { type: 'get', cache: context.target.cache, key, typed }
     const read = (outcome: Outcome) => convert(readOperationResult<Type>(operation, hitIn(outcome)))
-    return context.engine.run(command, settings, { read, whenUnreachable, whenKeyBusy })
+    return context.engine.calls.run(command, settings, { read, whenUnreachable, whenKeyBusy })
   } catch (error) {
     throw errorOfCall(error, { command: operation.type, cache: context.target.cache, key })
   }
@@ -67,7 +67,7 @@ export function sendWrite<Result>(
     const command: CountedSet = { type: 'set', cache: target.cache, key, value, contentType: '', typed, minCopies }
     engine.admit()
     context.loads.supersede(command)
-    return engine.step(command, settings, decoder)
+    return engine.calls.step(command, settings, decoder)
   } catch (error) {
     throw errorOfCall(error, { command: operation.type, cache: context.target.cache, key })
   }

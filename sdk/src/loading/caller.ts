@@ -166,7 +166,7 @@ export class Caller {
     const flight = context.loads.flightFor(reader)
     if (!flight?.isRefresh || flight.hasStarted || settings.call.waitsFor === 'bursts') return flight
     // The refresh may wait for its lease until a burst has ended, which a read with `failOpen` does not.
-    const { bursts } = context.engine
+    const { bursts } = context.engine.calls
     return bursts.isAheadOf(bursts.job) ? undefined : flight
   }
 

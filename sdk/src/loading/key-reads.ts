@@ -7,7 +7,7 @@ import { lacksCodecFor } from '../codecs/codec.ts'
 import { jsonType } from '../codecs/default-json.ts'
 import { freezeTyped, frozen } from '../codecs/shared-values.ts'
 import { typedType } from '../codecs/typed-json.ts'
-import type { Engine } from '../engine.ts'
+import type { FeatureEngine } from '../engine.ts'
 import type { NearEntry } from '../near-cache/near-cache.ts'
 import { type GetCommand, keptOf, lockType, type OutcomeOf, RingholdError, type Version } from '../protocol/index.ts'
 import type { ResultDecoder } from '../result-decoder.ts'
@@ -52,8 +52,8 @@ export async function readAll(
     return nearEntry === undefined
   })
   const commands = remote.map((requested) => readOf(context, settings, requested))
-  const found = await engine.delayed.inOrder(commands, settings.call, (givenUp) =>
-    engine.stepAll(commands, settingsAfterWait(settings.call, givenUp), decoderOfCall(context, decoders.remote)),
+  const found = await engine.calls.delayed.inOrder(commands, settings.call, (givenUp) =>
+    engine.calls.stepAll(commands, settingsAfterWait(settings.call, givenUp), decoderOfCall(context, decoders.remote)),
   )
   for (let at = 0; at < remote.length; at++) (remote[at] as RequestedKey).found = found[at]
   if (context.validator !== undefined) await validate(context.validator, keys, settings)
@@ -121,7 +121,7 @@ export function shared({ near, validator, target }: LoadingCache, value: unknown
  * Reports a failed cache read as an `error` event instead of throwing, because the loader can still supply the value.
  * Rethrows the error if the call was aborted or the client closed.
  */
-export function readFailed(engine: Engine, error: unknown): 'unreachable' {
+export function readFailed(engine: FeatureEngine, error: unknown): 'unreachable' {
   if (!(error instanceof RingholdError) || error.code === 'RINGHOLD_CLOSED') throw error
   engine.events.fail(error)
   return 'unreachable'

@@ -26,14 +26,14 @@ export async function markStale(context: CacheContext, key: string, settings: Ca
     if (!(error instanceof RingholdError) || error.code !== 'RINGHOLD_VALUE_TOO_LARGE') throw error
   }
   loads.supersede(removal)
-  await engine.step(removal, call, deleteDecoder)
+  await engine.calls.step(removal, call, deleteDecoder)
   return false
 }
 
 async function rewrite({ engine, loads }: CacheContext, read: GetCommand, call: CallSettings): Promise<boolean> {
   for (let tries = 0; tries < markTriesMax; tries++) {
     const sentMs = engine.runtime.now()
-    const entry = await engine.step(read, call, markedDecoder)
+    const entry = await engine.calls.step(read, call, markedDecoder)
     if (entry === undefined) return false
     const { value, contentType, tags, version, staleMs, ttlMs: leftMs = Number.POSITIVE_INFINITY } = entry
     // The write that caused the conflict has cancelled the earlier loads, so concurrent calls need only one write.
@@ -52,7 +52,7 @@ async function rewrite({ engine, loads }: CacheContext, read: GetCommand, call: 
       condition,
     }
     loads.supersede(write)
-    const result = await engine.step(write, call, setDecoder)
+    const result = await engine.calls.step(write, call, setDecoder)
     if (result.stored || result.reason !== 'condition') return result.stored
   }
   return false

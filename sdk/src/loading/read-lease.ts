@@ -11,7 +11,7 @@
  * Each id is sent with one read only, and a load uses it only after that read was answered. A delayed read could
  * otherwise record the load again after an invalidation, and let it store an outdated value.
  */
-import type { Engine } from '../engine.ts'
+import type { FeatureEngine } from '../engine.ts'
 import { type GetCommand, handOverMs, type Outcome } from '../protocol/index.ts'
 import { untilDeadline } from '../time/aborts.ts'
 import { leaseMs, newLeaseId, renewEveryMs, sendLeases, waitMs } from './lease.ts'
@@ -21,7 +21,7 @@ export class ReadLease implements RequestedLease {
   lease = Number.NaN
   readonly ttlMs = leaseMs
   readonly loadMs: number
-  readonly #engine: Engine
+  readonly #engine: FeatureEngine
   readonly #key: GetCommand
   #state: 'unsent' | 'sent' | 'granted' | 'lost' | 'over' = 'unsent'
   #grantedMs: number | undefined
@@ -29,7 +29,7 @@ export class ReadLease implements RequestedLease {
   #isDropped = false
   #onSettled: (() => void) | undefined
 
-  constructor(engine: Engine, key: GetCommand, loadMs: number) {
+  constructor(engine: FeatureEngine, key: GetCommand, loadMs: number) {
     this.#engine = engine
     this.#key = key
     this.loadMs = loadMs
@@ -94,7 +94,7 @@ export class ReadLease implements RequestedLease {
   /** Makes `close` wait briefly for the reply. Other clients would otherwise wait until its lease has expired. */
   #delayClose(): void {
     const limit = { timeoutMs: waitMs, executed: 'no', detail: 'a read has not brought its lease' } as const
-    this.#engine.wholeCalls.run(() => untilDeadline(this.#engine, this.whenSettled(), limit)).catch(() => {})
+    this.#engine.calls.wholeCalls.run(() => untilDeadline(this.#engine, this.whenSettled(), limit)).catch(() => {})
   }
 
   #giveBack(): void {

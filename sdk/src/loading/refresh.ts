@@ -43,7 +43,7 @@ export async function refresh<T>(
   for (let tries = 0; !loaded?.isStored; ) {
     const reader = loads.enter(command)
     try {
-      const found = await engine.step(command, { ...settings.call, failOpen }, versionDecoder)
+      const found = await engine.calls.step(command, { ...settings.call, failOpen }, versionDecoder)
       if (found === 'locked') throw lockedError(key)
       if (loaded !== undefined && !(typeof found === 'object' && found.freshMs > 0)) break
       if (loaded?.refusal !== undefined) throw unstorableError(key, loaded.refusal)

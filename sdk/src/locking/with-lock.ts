@@ -117,7 +117,9 @@ export async function withLock<T>(
  * `update` read its stack trace for as long as the job runs.
  */
 async function runAs<T>({ locks, engine }: LockKey, holder: Holder, job: () => T | Promise<T>): Promise<T> {
-  const named = Object.defineProperty(async () => await engine.wholeCalls.within(job), 'name', { value: holder.id })
+  const named = Object.defineProperty(async () => await engine.calls.wholeCalls.within(job), 'name', {
+    value: holder.id,
+  })
   locks.running.set(holder.id, holder)
   try {
     return await named()

@@ -12,7 +12,7 @@
 import { errorOfCall } from '../call/failed-calls.ts'
 import type { CallOptions } from '../call-options.ts'
 import { type Codec, copyOfEncoded, type Encoded } from '../codecs/codec.ts'
-import type { Engine } from '../engine.ts'
+import type { FeatureEngine } from '../engine.ts'
 import { RingholdError, unmarkedType } from '../protocol/index.ts'
 import { type Entry, type Lookup, RingholdPartialError } from '../results.ts'
 import { untilDeadline } from '../time/aborts.ts'
@@ -33,14 +33,14 @@ const advice = {
 export class Validator {
   readonly schema: StandardSchema
   readonly #standard: StandardSchema['~standard']
-  readonly #engine: Engine
+  readonly #engine: FeatureEngine
   readonly #codec: Codec | undefined
   readonly #timeoutMs: number
   readonly #cache: string
 
   /** Throws RINGHOLD_BAD_OPTION unless `schema` is a Standard Schema. */
   constructor(
-    engine: Engine,
+    engine: FeatureEngine,
     schema: unknown,
     cache: { readonly name: string; readonly codec: Codec | undefined; readonly timeoutMs: number },
   ) {
@@ -70,7 +70,7 @@ export class Validator {
 
   /** Validates the result of a read. `close` waits for the read and the validation as one call. */
   value<T>(key: string, read: Promise<T | undefined>, call: CallOptions, command = 'get'): Promise<T | undefined> {
-    return this.#engine.wholeCalls.run(async () => {
+    return this.#engine.calls.wholeCalls.run(async () => {
       try {
         return (await this.outputsOf([key], [await read], call))[0] as T | undefined
       } catch (error) {
@@ -95,7 +95,7 @@ export class Validator {
 
   /** Validates the result of a multi-key read, or the values in its RINGHOLD_PARTIAL error. */
   values<T>(keys: readonly string[], read: Promise<T[]>, call: CallOptions): Promise<T[]> {
-    return this.#engine.wholeCalls.run(async () => {
+    return this.#engine.calls.wholeCalls.run(async () => {
       const values = await read.catch(async (error) => {
         if (!(error instanceof RingholdPartialError)) throw error
         throw new RingholdPartialError(error.failures, await this.outputsOf(keys, error.values, call))

@@ -26,7 +26,7 @@ async function overtaken(burst: Start, next: Start, { stuckKey = '', isConnected
   const { time, client, node, engine } = await virtualClient({ hedgeAfterMs: 0 }, isConnected)
   let unfinished: number | undefined
   const exchange = async () => {
-    unfinished = engine.inFlight.calls + engine.backlog.calls
+    unfinished = engine.calls.inFlight.calls + engine.calls.backlog.calls
     return { type: 'answered', reply: { status: 204 } }
   }
   Object.assign(node, { commandMs: 0.1, stuckKey, exchange })

@@ -42,7 +42,7 @@ test('destroy ends the waiting calls', async (t) => {
   const calls = sets(100)
   await time.until(engine.destroy())
   t.strictSame(codesOf(await calls), ['RINGHOLD_CLOSED'])
-  t.ok(engine.backlog.isEmpty)
+  t.ok(engine.calls.backlog.isEmpty)
 })
 
 test('an explicit timeout counts from the call, and an explicit limit refuses', async (t) => {
@@ -68,7 +68,7 @@ test('a full backlog refuses further calls', async (t) => {
   const many = await slowNode(1)
   const waiting = many.sets(65)
   // A million real calls would take seconds.
-  many.engine.backlog.calls += backlogCallsMax - 2
+  many.engine.calls.backlog.calls += backlogCallsMax - 2
   t.equal(failed(await many.time.until(many.sets(2))).length, 1)
   t.strictSame(failed(await many.time.until(waiting)), [])
 })
@@ -167,7 +167,7 @@ test('bursts that turn out to be sustained overload lose their longer timeouts',
 
 test('an overload ends as soon as the client has drained', async (t) => {
   const { engine, client, time } = await slowNode(3)
-  engine.bursts.refused()
+  engine.calls.bursts.refused()
   const calls = range(1_100, (at) => timed(time, () => client.get(`key:${at}`)))
   t.strictSame(failed(await time.until(Promise.all(calls))), [])
 })

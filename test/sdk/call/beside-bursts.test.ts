@@ -110,7 +110,7 @@ test('a burst that begins during a load delays its caller by one timeout, and th
   const { value, tookMs } = await time.until(page)
   t.equal(value, 'loaded')
   t.ok(tookMs < 2_300, `${tookMs} ms`)
-  t.ok(engine.scheduler.all().some(({ command }) => command.type === 'set'))
+  t.ok(engine.calls.scheduler.all().some(({ command }) => command.type === 'set'))
   await time.until(report.then(() => engine.close(5_000)))
   t.match(engine.stats(), { failures: 0, inFlight: 0 })
 })

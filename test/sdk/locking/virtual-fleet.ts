@@ -151,14 +151,16 @@ export class VirtualClient {
   constructor(fleet: VirtualFleet) {
     this.locks = new Locks(fleet)
     this.engine = {
-      wholeCalls: new WholeCalls(systemRuntime),
       events: new Events(systemRuntime),
       isDestroyed: false,
-      step: async (command, { timeoutMs, signal, failOpen }, decoder) => {
-        const outcome = await fleet.send(command, timeoutMs, signal).catch((error) => {
-          if (!failOpen) throw error
-        })
-        return outcome === undefined ? decoder.whenUnreachable : decoder.read(outcome as never, command)
+      calls: {
+        wholeCalls: new WholeCalls(systemRuntime),
+        step: async (command, { timeoutMs, signal, failOpen }, decoder) => {
+          const outcome = await fleet.send(command, timeoutMs, signal).catch((error) => {
+            if (!failOpen) throw error
+          })
+          return outcome === undefined ? decoder.whenUnreachable : decoder.read(outcome as never, command)
+        },
       },
     }
     this.engine.events.on('error', ({ code }) => this.errors.push(code))

@@ -43,7 +43,7 @@ test('bursts, 20 ms from three nodes', async (t) => {
         const counts = range(3, () => cache.increment('count'))
         const aborted = cache.increment('count', 100, { signal: abort.signal })
         const writes = [cache.set('near', 'new'), cache.set('page', 1, { tags: ['pages'] }), cache.set('late', 1)]
-        t.equal(engine.backlog.calls, 7)
+        t.equal(engine.calls.backlog.calls, 7)
         abort.abort()
         const [near, invalidated] = [cache.get('near'), cache.invalidateTag('pages')]
         await t.rejects(aborted, { name: 'AbortError' })

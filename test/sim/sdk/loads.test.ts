@@ -289,7 +289,9 @@ async function randomCalls(world: SdkWorld, clients: readonly Application[], see
     Array.from({ length: 120 }, () => time.sleep(random() * 500).then(() => pick(steps)(pick(clients)))),
   )
   world.clientResets = 0
-  await world.waitFor(() => clients.find(({ engine }) => engine.wholeCalls.calls + engine.inFlight.calls > 0)?.name)
+  await world.waitFor(
+    () => clients.find(({ engine }) => engine.calls.wholeCalls.calls + engine.calls.inFlight.calls > 0)?.name,
+  )
   for (const { key, version, floor, loads } of rows) {
     if (Number(await clients[0]?.cache.get(key)) < floor) violations.push(`${key} has an outdated value`)
     if (!hasResets && version === 0 && loads > 1) violations.push(`${key} was loaded ${loads} times`)

@@ -92,10 +92,11 @@ class Shop {
 
   #laggard(): string | undefined {
     const client = this.#world.applications.find(
-      ({ engine }) => engine.status !== 'ready' || engine.lateDeletes.size > 0,
+      ({ engine }) => engine.status !== 'ready' || engine.calls.lateDeletes.size > 0,
     )
     return (
-      client && `${client.name} is ${client.engine.status} with ${JSON.stringify(client.engine.lateDeletes.counts)}`
+      client &&
+      `${client.name} is ${client.engine.status} with ${JSON.stringify(client.engine.calls.lateDeletes.counts)}`
     )
   }
 
@@ -119,7 +120,7 @@ class Shop {
     await this.#timed(owner, remove)
     row.ownFloor = value
     void (async () => {
-      while (engine.lateDeletes.size > 0) await this.#world.time.sleep(50)
+      while (engine.calls.lateDeletes.size > 0) await this.#world.time.sleep(50)
       if (!this.#isChecked) await this.#world.time.sleep(staleMsMax)
       row.floor = Math.max(row.floor, value)
     })()

@@ -47,9 +47,9 @@ test('marking as stale, and refreshing', async (t) => {
     })
 
     await scenario('a mark deletes a key that keeps changing', async (t, key) => {
-      const step = engine.step.bind(engine)
+      const step = engine.calls.step.bind(engine.calls)
       let writes = 0
-      t.capture(engine, 'step', async (...args: Parameters<typeof step>) => {
+      t.capture(engine.calls, 'step', async (...args: Parameters<typeof step>) => {
         if (args[0].type === 'set') await other.set(key, ++writes, options)
         return step(...args)
       })

@@ -50,10 +50,12 @@ export class Contender implements Clock {
     this.#clock = world.clockOf(client.name)
     this.#onInput = onInput
     this.#engine = {
-      wholeCalls: new WholeCalls(systemRuntime),
       events: new Events(systemRuntime),
       isDestroyed: false,
-      step: (command, settings, decoder) => this.#step(command, settings, decoder),
+      calls: {
+        wholeCalls: new WholeCalls(systemRuntime),
+        step: (command, settings, decoder) => this.#step(command, settings, decoder),
+      },
     }
     this.#engine.events.on('error', () => world.count('failed renewal or release'))
   }
