@@ -2,15 +2,15 @@
  * The engine owns a client's lifecycle. It creates the parts (connections, topology, near caches and `Calls`), and shuts
  * them down. It knows the features above it only as `Feature`.
  *
- * A closing client refuses new calls, but still runs the steps of those in flight (see call/calls.ts).
+ * A closing client refuses new calls, but still runs the steps of those in flight (see calls.ts).
  *
  *      to do this                                                                call
  *      check that a new call may start                                           admit
  *      check that a step may run, and move an idle client to 'connecting'        beginStep
  */
 
-import { Calls, type CallsHost } from './call/calls.ts'
 import type { Counters, InFlightLimit } from './call/in-flight-limit.ts'
+import { Calls, type CallsHost } from './calls.ts'
 import { decodeShared } from './codecs/codec.ts'
 import { type ClientStatus, Events } from './events.ts'
 import { Availability } from './fleet/availability.ts'

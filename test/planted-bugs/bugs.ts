@@ -923,7 +923,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "a limiter allows the calls that its key's queue refuses",
     caughtBy: testOf('sdk/call/busy-key.test', 'with round trips of 10 to 30 ms'),
-    file: '#sdk/call/calls.js',
+    file: '#sdk/calls.js',
     find: 'isKeyBusy ? decoder.whenKeyBusy : undefined',
     replace: 'undefined',
   },

@@ -261,6 +261,7 @@ const sdkLayers = [
   ['locking', 'updating', 'loading', 'collections', 'pubsub', 'listing', 'own-copy', 'cache-context', 'validation'],
   [
     'engine',
+    'calls',
     'options',
     'method-options',
     'likely-mistakes',

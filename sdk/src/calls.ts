@@ -12,41 +12,42 @@
  */
 
 import { availableParallelism } from 'node:os'
-import type { CallSettings } from '../call-options.ts'
-import type { Events } from '../events.ts'
-import type { Availability } from '../fleet/availability.ts'
-import type { Fleet } from '../fleet/fleet.ts'
-import type { RoutingChoice } from '../fleet/routing-choice.ts'
-import type { TopologyRefresher } from '../fleet/topology-refresher.ts'
-import type { NearCaches } from '../near-cache/near-caches.ts'
-import { type Ack, ackOf, type Command, type Outcome, RingholdError } from '../protocol/index.ts'
-import type { ResultDecoder } from '../result-decoder.ts'
-import { currentContext, type EventContext, ofListener } from '../time/async-context.ts'
-import type { Deadlines } from '../time/deadlines.ts'
-import type { Runtime } from '../time/timers.ts'
-import { isTraced, traced, traceFailure } from '../tracing/channels.ts'
-import { BusyWait } from '../tuning/busy-wait.ts'
-import { Backlog } from './bursts/backlog.ts'
-import { Bursts } from './bursts/bursts.ts'
-import { executeMany } from './bursts/multi-key-call.ts'
-import { Call, type CallParts } from './call.ts'
-import { CallContexts } from './call-contexts.ts'
-import { errorOfCommand } from './failed-calls.ts'
-import { Hedging } from './hedging.ts'
-import { InFlightLimit } from './in-flight-limit.ts'
-import { LateDeletes } from './late/late-deletes.ts'
-import { DelayedCalls, settingsAfterWait } from './order/delayed-calls.ts'
-import { KeyBatch } from './order/key-batch.ts'
-import { KeyScheduler } from './order/key-scheduler.ts'
-import { Recovery } from './recovery.ts'
-import { RetryBudget } from './retry-budget.ts'
-import { TagRequests } from './tag-requests.ts'
-import { WholeCalls } from './whole-calls.ts'
+import { Backlog } from './call/bursts/backlog.ts'
+import { Bursts } from './call/bursts/bursts.ts'
+import { executeMany } from './call/bursts/multi-key-call.ts'
+import { Call, type CallParts } from './call/call.ts'
+import { CallContexts } from './call/call-contexts.ts'
+import { errorOfCommand } from './call/failed-calls.ts'
+import { Hedging } from './call/hedging.ts'
+import { InFlightLimit } from './call/in-flight-limit.ts'
+import { LateDeletes } from './call/late/late-deletes.ts'
+import { DelayedCalls, settingsAfterWait } from './call/order/delayed-calls.ts'
+import { KeyBatch } from './call/order/key-batch.ts'
+import { KeyScheduler } from './call/order/key-scheduler.ts'
+import { Recovery } from './call/recovery.ts'
+import { RetryBudget } from './call/retry-budget.ts'
+import { TagRequests } from './call/tag-requests.ts'
+import { WholeCalls } from './call/whole-calls.ts'
+import type { CallSettings } from './call-options.ts'
+import type { Events } from './events.ts'
+import type { Availability } from './fleet/availability.ts'
+import type { Fleet } from './fleet/fleet.ts'
+import type { RoutingChoice } from './fleet/routing-choice.ts'
+import type { TopologyRefresher } from './fleet/topology-refresher.ts'
+import type { NearCaches } from './near-cache/near-caches.ts'
+import type { Settings } from './options.ts'
+import { type Ack, ackOf, type Command, type Outcome, RingholdError } from './protocol/index.ts'
+import type { ResultDecoder } from './result-decoder.ts'
+import { currentContext, type EventContext, ofListener } from './time/async-context.ts'
+import type { Deadlines } from './time/deadlines.ts'
+import type { Runtime } from './time/timers.ts'
+import { isTraced, traced, traceFailure } from './tracing/channels.ts'
+import { BusyWait } from './tuning/busy-wait.ts'
 
 /** The parts of the client that calls share with the rest of it, and its lifecycle. */
 export interface CallsHost {
   readonly runtime: Runtime
-  readonly settings: CallsSettings
+  readonly settings: Settings
   readonly events: Events
   readonly fleet: Fleet
   readonly routing: RoutingChoice
@@ -60,17 +61,6 @@ export interface CallsHost {
   whenConnected(): Promise<void>
 }
 
-/** The client's settings that concern calls. */
-interface CallsSettings {
-  readonly timeoutMs: number
-  readonly hedgeAfterMs: number
-  readonly awakeUs: number
-  readonly inFlightMax: number
-  readonly inFlightBytesMax: number
-  readonly explicitLimits: { readonly calls: boolean; readonly bytes: boolean }
-  readonly isUncounted?: true
-}
-
 interface FailOpenOptions {
   readonly ack: Ack
   readonly failOpen: boolean
@@ -80,7 +70,7 @@ interface FailOpenOptions {
 
 export class Calls implements CallParts {
   readonly runtime: Runtime
-  readonly settings: CallsSettings
+  readonly settings: Settings
   readonly events: Events
   readonly fleet: Fleet
   readonly routing: RoutingChoice
