@@ -53,7 +53,10 @@ for (const isTls of [false, true]) {
 
     for (const request of [get('/v1/stats'), upgrade])
       t.match(await leak(t, open(portOf(client)), request), /^HTTP\/1\.1 503 .*limit of 192 open files/s, request)
-    await t.rejects(Ringhold.connect({ nodes: [client], tls: { ca }, connectTimeoutMs: 1_000 }), /too many connections/)
+    await t.rejects(
+      Ringhold.connect({ nodes: [client], ...(isTls && { tls: { ca } }), connectTimeoutMs: 1_000 }),
+      /too many connections/,
+    )
 
     for (const port of [portOf(client), portOf(peer), respPort]) {
       const silent = Array.from({ length: 64 }, () => plain(port).on('error', () => {}))
