@@ -305,7 +305,7 @@ export class PeerStates {
     for (const name of this.#peers.keys()) if (!view.has(name)) this.#peers.delete(name)
     let hasReturned = false
     let wasMutual = false
-    for (const [name, { instance, ownIncarnation }] of this.#dead) {
+    for (const [name, { instance, since, ownIncarnation }] of this.#dead) {
       const member = view.get(name)
       if (member?.status === 'dead' && member.instance === instance) continue
       this.#dead.delete(name)
@@ -313,7 +313,7 @@ export class PeerStates {
       hasReturned = true
       this.get(name).returnedAt = now
       this.get(name).claimedAt = undefined
-      wasMutual ||= incarnation > ownIncarnation || now - this.#refutedAt < mergeWindowMs
+      wasMutual ||= incarnation > ownIncarnation || since - this.#refutedAt < mergeWindowMs
     }
     for (const { name, status, instance } of view.values()) {
       if (status === 'dead' && !this.#dead.has(name))

@@ -119,6 +119,21 @@ test('a member that refutes its death and then declares a peer dead gives up its
   t.strictSame(holdersOf(net, net.keyOf('a', ['a', 'c'])), ['a'])
 })
 
+test('it also does so if that peer returns much later, and only then sees the refutation', async (t) => {
+  const { net, a, c } = fleet()
+  net.fate = withoutLinkToC
+  net.setView({ ...net.all, c: 'dead' }, ['a', 'b'])
+  net.run(1_000)
+  c.incarnation++
+  net.setView({ ...net.all, a: 'dead' }, ['b', 'c'])
+  net.run(1_000)
+  net.now += 61_000
+  a.incarnation++
+  net.setView(net.all)
+  net.run(returnedClaimMsMax + 1_000)
+  t.strictSame(holdersOf(net, net.keyOf('a', ['a', 'c'])), ['a'])
+})
+
 test('a claim keeps waiting for a member that has replied since its return', async (t) => {
   const { net, a, c } = fleet()
   for (const node of [c, a]) {
