@@ -116,7 +116,7 @@ for (const [title, adapter] of Object.entries(adapters)) {
   })
 }
 
-test('a duration must be a positive number, and a session may last for ever', async (t) => {
+test('a duration must be a positive number, and a session may last forever', async (t) => {
   for (const ttlMs of [0, -1, '15m', '900', null])
     t.throws(() => sessionStore(cache, { ttlMs } as object), { code, message: '`ttlMs`' }, inspect(ttlMs))
   for (const ttl of [-1, '60']) t.throws(() => storageDriver({ cache, ttl } as object), { code, message: '`ttl`' })

@@ -1,5 +1,5 @@
 /**
- * Plans with one network fault: a machine is cut off from everybody, or one link between two nodes is broken. No client
+ * Plans with one network fault: a machine is cut off from all others, or one link between two nodes is broken. No client
  * is on the isolated side. The strict checks stay on through such a fault, until one of the limits in `limitOnReaching`
  * applies.
  */

@@ -89,7 +89,7 @@ export class PeerStates {
 
   /**
    * Whether this node has no live peer, or has lately lost all those outside its zone, as in an outage of its machine.
-   * Only its first refutation since then can answer a verdict of those peers.
+   * The second case ends with this node's second refutation, because that suspicion must come from its own zone.
    */
   get isIsolated(): boolean {
     const { view, self, now, settings, incarnation } = this.#context
