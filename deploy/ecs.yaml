@@ -1,4 +1,4 @@
-# A Ringhold fleet on Amazon ECS with Fargate. docs/hosted-platforms.md explains how to deploy it.
+# A Ringhold fleet on Amazon ECS with Fargate. deploy/README.md#amazon-ecs explains how to deploy it.
 AWSTemplateFormatVersion: '2010-09-09'
 Description: A fleet of Ringhold, the distributed in-memory cache, on Fargate
 

@@ -1,6 +1,6 @@
 # Five nodes in a Docker Swarm. No port is published: applications join the network and reach any node at
 # http://node:7001, or at redis://node:7201 with a Redis client.
-# docs/deploy.md#docker-swarm shows how to create the two secrets, and how to deploy the stack.
+# deploy/README.md#docker-swarm shows how to create the two secrets, and how to deploy the stack.
 #
 # In an application's stack file, declare the network `cache_ringhold` as `external`.
 #

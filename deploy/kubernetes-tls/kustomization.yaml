@@ -1,4 +1,4 @@
-# The fleet of ../kubernetes with TLS. docs/kubernetes.md shows how to create its three Secrets:
+# The fleet of ../kubernetes with TLS. deploy/kubernetes/README.md shows how to create its three Secrets:
 #
 #     ringhold           secret                      the nodes' shared secret
 #     ringhold-tokens    tokens                      the hashes of the clients' access tokens

@@ -1,4 +1,4 @@
-# A fleet of three nodes. docs/kubernetes.md#install-without-helm shows how to create its two Secrets:
+# A fleet of three nodes. deploy/kubernetes/README.md#install shows how to create its two Secrets:
 #
 #     ringhold           secret    the nodes' shared secret
 #     ringhold-tokens    tokens    the hashes of the clients' access tokens

@@ -8,7 +8,7 @@ import { promisify } from 'node:util'
 
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 
-/** Returns the `sh` code blocks between a heading and the next one. */
+/** Returns the `sh` code blocks between a heading and the next one. The page's path is relative to docs/. */
 export function commandsOf(page: string, heading: string): string[] {
   const sections = readFileSync(join(root, 'docs', page), 'utf8').split(/^##+ /m)
   const section = sections.find((text) => text.startsWith(`${heading}\n`))

@@ -1,10 +1,10 @@
-/** Operates a fleet of deploy/kubernetes on the current cluster, with the commands of docs/kubernetes.md. */
+/** Operates a fleet of deploy/kubernetes on the current cluster, with the commands of its README. */
 import { isOnRing, type TopologyMember } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { commandsOf, Shell } from '../docker/manual.ts'
 import { changeWithin, Namespace, waitOptions } from './kubectl.ts'
 
-const [install, doctor] = commandsOf('kubernetes.md', 'Install without Helm')
+const [install, doctor] = commandsOf('../deploy/kubernetes/README.md', 'Install')
 /** Each of these checks starts a process in a pod. */
 const slowly = { ...waitOptions, everyMs: 3_000 }
 

@@ -1,5 +1,5 @@
 /**
- * Deploys deploy/kubernetes-tls with the commands in docs/kubernetes.md, and uses the fleet from another namespace. It
+ * Deploys deploy/kubernetes-tls with its documented commands, and uses the fleet from another namespace. It
  * has the same requirements as fleet.long.ts.
  */
 import { X509Certificate } from 'node:crypto'
@@ -9,7 +9,7 @@ import { commandsOf, Shell } from '../docker/manual.ts'
 import { requestFrom, underLoad } from './application.ts'
 import { changeWithin, Namespace, waitOptions } from './kubectl.ts'
 
-const [deploy, doctor, renew] = commandsOf('kubernetes.md', 'TLS and access tokens')
+const [deploy, doctor, renew] = commandsOf('../deploy/kubernetes/README.md', 'TLS and access tokens')
 const [backupPod = '', backupTls, backupRestart] = commandsOf('kubernetes.md', 'Back up and restore')
 const pods = ['ringhold-0', 'ringhold-1', 'ringhold-2']
 /** Each of these checks starts a process in a pod. */

@@ -17,7 +17,7 @@ import { Manifests } from './manifests.ts'
 import { localImage, name, Release } from './release.ts'
 
 const [undo] = commandsOf('kubernetes.md', 'Undo a stopped rollout')
-const [admitEveryClient] = commandsOf('kubernetes.md', 'Upgrade')
+const [admitEveryClient] = commandsOf('../deploy/kubernetes/README.md', 'Upgrade')
 /** The failing `helm test` lasts well beyond the default join timeout. */
 const testSeconds = (4 * configOf({}).joinTimeoutMs) / 1_000
 /** The SDK's default for `timeoutMs`. */

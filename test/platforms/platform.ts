@@ -1,6 +1,6 @@
 import type { Bridge } from './machines.ts'
 
-/** A model of a hosted platform. Its methods do what the commands in docs/hosted-platforms.md do. */
+/** A model of a hosted platform. Its methods do what the commands in deploy/README.md do. */
 export interface Platform {
   readonly bridge: Bridge
   /** The URL that applications get. */
