@@ -6,7 +6,12 @@ import { type Codec, checkCodec } from './codecs/codec.ts'
 import { badOption } from './protocol/bad-option.ts'
 import { checkTtlMs } from './protocol/index.ts'
 
-/** The options that every call accepts. */
+/**
+ * The options that every call accepts.
+ *
+ * A read ignores the options of writes, such as `ttlMs`, but a method that does not support `prefix` rejects it.
+ * `staleMs` and `staleIfErrorMs` are accepted wherever `ttlMs` is, but only `set`, `setMany` and loads apply them.
+ */
 export interface CallOptions {
   /**
    * Milliseconds until the call rejects with RINGHOLD_TIMEOUT, including retries. Default: `timeoutMs` of the cache.
@@ -20,6 +25,9 @@ export interface CallOptions {
    * `keys`, `entries`, `count`, `clear`, `invalidateTag` and reads with `node` ignore that default, and fail open only
    * if the call sets this option. A listing then ends early, and `count` returns 0. `clear` and `invalidateTag` resolve
    * even though they may not have taken effect.
+   *
+   * While the client's status is 'away', those calls reject at once if only the cache or the client has `failOpen`.
+   * Pass `failOpen: false` to make them wait.
    */
   readonly failOpen?: boolean | undefined
 }
@@ -38,7 +46,16 @@ export interface ManyOptions {
   readonly onProgress?: ((progress: { readonly done: number; readonly total: number }) => void) | undefined
 }
 
-/** The limits of a near cache. */
+/**
+ * The limits of a near cache.
+ *
+ * A near cache serves `get`, `getMany`, `getEntry`, `lookup`, `has`, `getOrSet`, `getOrSetMany` and `wrap`. When it is
+ * full, it admits a key only on its second read, so a scan does not push out the popular ones.
+ *
+ * Readers share one frozen object, in which the setters of a Date throw too. Each reader gets its own copy of bytes, of
+ * a value that contains a Map, a Set, a Buffer or a typed array, and of objects from a schema or a codec other than
+ * `json`.
+ */
 export interface NearCacheOptions {
   /**
    * The limit for keys and values in their stored form; parsed objects take several times as much memory. Default:
@@ -69,6 +86,8 @@ export interface LoadDefaults {
   /**
    * For this many milliseconds after a reload has failed, this client serves the stale value without loading again.
    * Default: 0.
+   *
+   * It has no effect on a key without a stale value, which the next call loads again at once.
    */
   readonly errorBackoffMs?: number | undefined
   /** The timeout for a load in milliseconds, after which its signal is aborted. Default: 30,000. */
@@ -96,6 +115,9 @@ export interface CacheOptions extends LoadDefaults {
   /**
    * Enables a near cache, which keeps read values in this process until a node invalidates them. Objects are then
    * returned frozen. Default: disabled.
+   *
+   * A client has one near cache for each cache, so a second handle with other options for it throws
+   * RINGHOLD_BAD_OPTION.
    */
   readonly nearCache?: NearCacheOptions | undefined
   /** The codec for objects. Default: `codec` of the client. */

@@ -38,6 +38,12 @@ const pingNames = new Set(['timeoutMs', 'signal'])
  * The client learns the ring from any seed, sends each key directly to its owner, and follows topology changes. One
  * client is enough for a process. An idle client does not keep the process alive, but a call in flight or a
  * subscription does.
+ *
+ * A callback of a call or a subscription, such as a loader, a codec or a handler, runs in the async context of that
+ * call. So does a listener of an event that the call emits itself, such as the `error` of a load. Other events,
+ * including the `error` of a call that fails open after it was sent, reach a listener in the context that added it.
+ *
+ * The client is not an EventEmitter, but JavaScript can pass it to `once` from `node:events`.
  */
 export class Ringhold extends CacheClass {
   readonly #engine: Engine
@@ -104,6 +110,11 @@ export class Ringhold extends CacheClass {
   /**
    * Sends a message to the subscribers of a channel on all nodes, and resolves to the number of receivers. The value is
    * encoded as in `set`. A client's messages arrive in the order of the calls, and at most once.
+   *
+   * An SDK client counts as one receiver, however many of its subscriptions get the message.
+   *
+   * The client queues 100,000 messages beyond `inFlightMax`, up to `inFlightBytesMax` in total, or more in a burst.
+   * Further ones reject with RINGHOLD_QUEUE_FULL. Messages do not use up the limits of other calls.
    */
   publish(channel: string, value: unknown, options: PublishOptions = noOptions): Promise<number> {
     return this.#state.pubsub.publish(channel, value, options)
@@ -130,7 +141,11 @@ export class Ringhold extends CacheClass {
     return pubsub.subscribe(to, undefined, second ?? noOptions)
   }
 
-  /** Resolves when a node of the fleet has answered and accepted the access token. It never fails open. */
+  /**
+   * Resolves when a node of the fleet has answered and accepted the access token. It never fails open.
+   *
+   * The client sends at most ten pings per second, so do not measure latency with it.
+   */
   async ping(options: Omit<CallOptions, 'failOpen'> = noOptions): Promise<void> {
     checkNames(options, pingNames, 'ping')
     const engine = this.#engine
@@ -199,6 +214,9 @@ export class Ringhold extends CacheClass {
    * closes all connections. It aborts the signals of `withLock` jobs. A job, a loader or an `update` function that is
    * running can still make the calls that it awaits directly, but not through a queue. The default timeout starts after
    * a burst's writes.
+   *
+   * Calls that such a function makes through p-limit or a DataLoader, or in the callback of a timer or an event,
+   * reject.
    */
   async close({ timeoutMs }: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
     if (timeoutMs === undefined) return this.#engine.close(closeTimeoutMs, true)

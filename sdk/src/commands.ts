@@ -71,7 +71,11 @@ export interface SetOptions extends WriteOptions {
 export type ImportOptions = Omit<SetOptions, 'ttlMs' | 'staleMs' | 'staleIfErrorMs' | 'tags' | 'contentType'>
 
 export interface DeleteOptions extends WriteOptions {
-  /** Deletes only if the entry has this version, or one of these. */
+  /**
+   * Deletes only if the entry has this version, or one of these.
+   *
+   * Otherwise the entry stays, and the call returns false, as if the key were missing.
+   */
   readonly ifVersion?: Version | readonly Version[] | undefined
   /**
    * The minimum number of nodes that must record the delete. With fewer, the call rejects with RINGHOLD_TOO_FEW_COPIES,

@@ -14,7 +14,11 @@ export type ClientStatus = 'idle' | 'connecting' | 'ready' | 'away' | 'closing' 
 
 /** The events that a client emits, with the arguments of their listeners. */
 export interface RingholdEvents {
-  /** The client has fetched its first topology and can route calls. */
+  /**
+   * The client has fetched its first topology and can route calls.
+   *
+   * It is emitted once, and only after `connect` or a call.
+   */
   ready: []
   /** The ring changed. The listener gets the new checksum and the names of the nodes that joined and left. */
   ring: [change: { readonly checksum: string; readonly joined: readonly string[]; readonly left: readonly string[] }]

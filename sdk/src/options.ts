@@ -51,6 +51,9 @@ export interface RingholdOptions {
   /**
    * The timeout in milliseconds for each new connection and each fetch of the topology. Default: 1,000, besides up to
    * ten seconds for a slow name lookup.
+   *
+   * The wait for that lookup does not add to the 5 s for which `connect` keeps trying if neither this option nor
+   * `failOpen` is set. Other calls wait for a lookup only until their `timeoutMs`.
    */
   readonly connectTimeoutMs?: number | undefined
   /**

@@ -32,7 +32,12 @@ const optionTable: OptionTable = {
   advice: { connection: 'use `client`', cache: 'use `client`' },
 }
 
-/** Returns the bus to pass to BentoCache's `useBus`. */
+/**
+ * Returns the bus to pass to BentoCache's `useBus`.
+ *
+ * A failed publish is reported as a gap in the other processes. It subscribes again when a revoked access token is
+ * restored.
+ */
 export function ringholdBus(options: BentoBusOptions): { options: BentoBusOptions; factory: () => BentoBus } {
   const checked = checkedOptions(options, optionTable)
   checkValue(checked.client, aClient, 'ringholdBus', '`client`')

@@ -89,6 +89,7 @@ const format: Format = {
   },
 }
 
+/** A codec for MessagePack. A nested Buffer comes back as a Uint8Array, and undefined in an array as null. */
 export const msgpack: Codec = asBuiltIn<Codec>({
   contentType: msgpackType,
   encode(value) {

@@ -81,7 +81,12 @@ interface Shared {
   readonly markers: GapMarkers
 }
 
-/** Returns the value for Socket.IO's `adapter` option. */
+/**
+ * Returns the value for Socket.IO's `adapter` option.
+ *
+ * A failed publish is reported as a gap in the other processes. It subscribes again when a revoked access token is
+ * restored.
+ */
 export function createAdapter(client: Ringhold, options?: SocketIoOptions): SocketIoAdapterFactory
 export function createAdapter(
   client: Ringhold,

@@ -21,6 +21,8 @@ export const typedType = 'application/vnd.ringhold+json'
  *
  * An object whose only property starts with `$` is wrapped: `{ "$object": { "$date": 5 } }`. Everything else is plain
  * JSON, so any JSON parser can read it.
+ *
+ * It rejects a nested Error or RegExp, which JSON would empty.
  */
 export const typedJson: Codec = asBuiltIn<Codec>({
   contentType: typedType,

@@ -34,6 +34,8 @@ type Stored<Fields> = string extends keyof Fields ? Fields : Partial<Fields>
  * A key with named fields, which Redis clients see as a hash. Each call is one atomic step at the key's coordinator. A
  * missing key reads as empty, and a key of another type rejects with RINGHOLD_NOT_A_HASH. A stored field that does not
  * have its declared type counts as missing, and is emitted as `error`.
+ *
+ * If the types are given by field, `get`, `set` and `increment` reject with RINGHOLD_BAD_OPTION for any other field.
  */
 export class Hash<Fields = Record<string, string>, Input = Fields, Counter = NumberField<Fields>> {
   readonly #collection: Collection

@@ -78,6 +78,10 @@ export class Limiter {
    * Takes tokens from an ID's bucket if it has enough. A denial is a result, and takes nothing. An outage rejects the
    * call, or with `failOpen` allows the request. More calls for one ID than the client can complete in time are not an
    * outage: the excess rejects, or with `failOpen` is denied.
+   *
+   * That denial has `retryAfterMs: 1000`. With `failOpen`, the request is still allowed if the failure may have another
+   * cause: the key's node has just failed or stalled, the waiting calls fit into one round trip, or the whole client
+   * has reached `inFlightMax`.
    */
   async consume(id: string, options: ConsumeOptions = noOptions): Promise<LimitResult> {
     const call = { context: this.#context, key: this.#keyOf(id), settings: this.#settingsOf(options, consumeNames) }

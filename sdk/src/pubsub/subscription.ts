@@ -45,11 +45,20 @@ export interface SubscribeOptions extends CallOptions {
    * client's `error` event.
    */
   readonly onError?: ((error: RingholdError) => unknown) | undefined
-  /** How many messages may wait for a `for await` loop. Further ones are dropped, which is a gap. Default: 10,000. */
+  /**
+   * How many messages may wait for a `for await` loop. Further ones are dropped, which is a gap. Default: 10,000.
+   *
+   * Waiting messages beyond the client's `inFlightBytesMax` are dropped too.
+   */
   readonly bufferMax?: number | undefined
 }
 
-/** A subscription to a channel or a pattern. Without a handler, read its messages with `for await`. */
+/**
+ * A subscription to a channel or a pattern. Without a handler, read its messages with `for await`.
+ *
+ * If it ends with an error, the loop throws. Calling `return` or `throw` on its iterator ends it at once, even while a
+ * `next()` is pending.
+ */
 export interface Subscription<Value = unknown> extends AsyncIterable<Message<Value>> {
   /** Resolves when the subscription has ended: with the error that ended it, or with undefined. It never rejects. */
   readonly closed: Promise<RingholdError | undefined>

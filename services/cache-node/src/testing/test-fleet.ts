@@ -189,6 +189,9 @@ export class TestFleet {
    * Makes TTLs, stale periods, rate limiters and the near caches of this thread's clients behave as if `ms` milliseconds
    * had passed. Timeouts, failure detection and the locks of running jobs are unaffected. Rejects with
    * RINGHOLD_BAD_OPTION if `ms` is negative or the total exceeds 50 years, and while a node is frozen or starting.
+   *
+   * The `errorBackoffMs` of those clients passes too. The call first waits up to a second for their background reloads,
+   * and after a `kill` until the other nodes have restored the copies.
    */
   async advance(ms: number): Promise<void> {
     const askAll = (question: ThreadQuestion) =>
