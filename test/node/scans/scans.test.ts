@@ -84,6 +84,23 @@ test('a page of a large fleet covers a fixed share of the ring, wherever other c
   t.equal(await node.scans.count({ cache: 'other' }), 14_800)
 })
 
+test('the requests for the rest of a page are not smaller than the first, if one node has its keys', async (t) => {
+  const nodes = await startFleet(t, 3)
+  await settle(nodes)
+  const [node] = nodes as [CacheNode]
+  const entry = { value: Buffer.from('x'), contentType: 'text/plain', version: 1, expiresAt: undefined }
+  const keys: string[] = []
+  for (let at = 0; keys.length < 60; at++) if (node.ring.token(`key-${at}`) === 0) keys.push(`key-${at}`)
+  for (const key of keys)
+    for (const { store, clock } of nodes)
+      writeEntry(store, { token: 0, cache: 'shop', key: Buffer.from(key) }, entry, clock.now())
+  const engine = node.engine as ReplicationEngine
+  const requests = t.capture(engine, 'scan', engine.scan)
+  const page = await node.scans.keys({ cache: 'shop', limit: keys.length })
+  t.strictSame(page.keys, keys.sort())
+  t.equal(requests().length, 2)
+})
+
 test('many concurrent clears by prefix never have more deletes in flight than the node admits', async (t) => {
   const deletes = { inFlight: 0, peak: 0, done: 0 }
   const scan: ReplicationEngine['scan'] = ({ keysMax }, _moment, done) =>

@@ -33,6 +33,11 @@ export interface ScanRequest {
   /** The maximum number of keys in a page. */
   readonly keysMax: number
   /**
+   * The size of the whole page, if this request fetches only its rest. It decides each node's share, because the next
+   * few ring tokens may all belong to one node, which sorts all keys of a token for every request. Default: `keysMax`.
+   */
+  readonly pageKeysMax?: number
+  /**
    * Whether the keys are listed in order to delete them. The scan then also returns stale values, cached misses and
    * keys that a client is loading, because `getOrSet` could otherwise serve or store them after the clear. It also
    * returns keys that only a replica or a former owner holds, because repair or a failover could bring them back.
@@ -90,11 +95,11 @@ export class Scan {
 
   /** Fetches the next page of keys from all coordinators. `done` is called once, possibly synchronously. */
   page(asked: ScanRequest, done: ScanCallback): void {
-    const { from, end = tokenCount, keysMax } = asked
+    const { from, end = tokenCount, keysMax, pageKeysMax = keysMax } = asked
     const { context } = this.#options
     const { ring, self } = context
     const listings = asked.isClearing ? ring.ownersPerToken : 1
-    const share = Math.min(keysMax, shareMin + Math.ceil((keysMax * shareFactor * listings) / ring.members.length))
+    const share = Math.min(keysMax, shareMin + Math.ceil((pageKeysMax * shareFactor * listings) / ring.members.length))
     const request: ShareRequest = { ...asked, type: 'scan', ring: ring.checksum, keysMax: share }
     const shares: ScanShare[] = []
     const counts: (readonly TokenKeyCount[])[] = []

@@ -242,7 +242,7 @@ export class Scans {
     let unlisted = 0
     for (let { from } = request; ; await nextIteration()) {
       checkConnected(caller)
-      const step = await scan({ ...request, from, end, keysMax: keysMax - keys.length })
+      const step = await scan({ ...request, from, end, keysMax: keysMax - keys.length, pageKeysMax: keysMax })
       const { keys: found, next } = step
       keys.push(...found)
       unlisted += step.unlisted ?? 0
