@@ -5,8 +5,9 @@ import { exitOnUnhandledStopSignals } from './local-fleet/stop-signals.ts'
 // that arrives while it has no handler.
 if (process.pid === 1) exitOnUnhandledStopSignals()
 
-// These warnings of the SDK address a programmer. The commands have their own, which name their flags.
-const replacedWarnings: unknown[] = ['RINGHOLD_PREFIX_PATTERN', 'RINGHOLD_LIKELY_MISTAKE']
+// These warnings of the SDK address a programmer. The commands have their own, which name their flags, and `members`
+// and `doctor` report the addresses that cannot be reached.
+const replacedWarnings: unknown[] = ['RINGHOLD_PREFIX_PATTERN', 'RINGHOLD_LIKELY_MISTAKE', 'RINGHOLD_FORWARDED']
 const printers = process.listeners('warning')
 process.removeAllListeners('warning').on('warning', (warning: NodeJS.ErrnoException) => {
   if (!replacedWarnings.includes(warning.code)) for (const print of printers) print(warning)

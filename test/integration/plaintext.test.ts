@@ -16,7 +16,7 @@ import { httpsUrlOf } from '#sdk/transport/plaintext.js'
 import { issue } from '#support/certificate-chain.js'
 import { patienceMs, until } from '#support/until.js'
 import tap, { type Test, test } from '#tap'
-import { called, stateFolder } from '../cli/ringhold.ts'
+import { called, ringhold, stateFolder } from '../cli/ringhold.ts'
 import { addNode, agree } from './in-process-fleet.ts'
 
 const folder = stateFolder(tap)
@@ -84,7 +84,12 @@ test('behind a proxy that terminates TLS, the SDK forwards its calls, and the CL
   }
   const warning = await until(() => warnings.args()[0], 'a client has warned')
   t.match(String(warning[0]), /\(https:\/\/[^ ]+, the address of n\d, cannot be reached\).*give the nodes TLS/)
-  t.match(await cli(['get', 'key-1'], { RINGHOLD_NODES: proxy }), { code: 0, stdout: value })
+  const env = { RINGHOLD_NODES: proxy, RINGHOLD_TOKEN: token, RINGHOLD_TLS_CA }
+  t.strictSame(
+    await ringhold(['get', 'key-1', '--timeout', `${patienceMs}ms`], { env }),
+    { code: 0, stdout: value, stderr: '' },
+    'the command prints no advice about options of the SDK',
+  )
   t.match(await cli(['members'], { RINGHOLD_NODES: proxy }), {
     code: 4,
     stdout: /n1 .*unreachable/,
