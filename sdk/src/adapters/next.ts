@@ -29,7 +29,17 @@ export interface CacheHandlerOptions {
   readonly localBytesMax?: number | undefined
 }
 
-/** Returns the class for the `cacheHandler` option of Next.js. */
+/**
+ * Returns the class for the `cacheHandler` option of Next.js.
+ *
+ * - In an outage, a prerendered page has a short `s-maxage`, and afterwards its own lifetime again. The server
+ *   regenerates a page that is overdue, or that it knows to have expired, as usual. A `Cache-Control` header that the
+ *   application sets itself is not changed, and Next.js sends a route's fallback shell without an `s-maxage` at any
+ *   time.
+ * - With Cache Components, Next.js can serve an invalidated page from the shell of its route, such as `/product/[id]`,
+ *   until the page is regenerated. That shell can hold data from the build, as it does with the cache of Next.js. If
+ *   the page has expired, marking its tag as stale does not start a regeneration.
+ */
 export function cacheHandler(cache: Cache, options?: CacheHandlerOptions): PageHandlerClass
 /** This signature lets `caches.map(cacheHandler)` compile. */
 export function cacheHandler(cache: Cache): PageHandlerClass
@@ -38,7 +48,12 @@ export function cacheHandler(cache: Cache, options: CacheHandlerOptions = {}): P
   return isBuilding() ? BuildingPages : servingPages(cache, copies)
 }
 
-/** Returns a handler for the `cacheHandlers` option of Next.js. One handler can serve both `default` and `remote`. */
+/**
+ * Returns a handler for the `cacheHandlers` option of Next.js. One handler can serve both `default` and `remote`.
+ *
+ * With `experimental.durableUseCacheEntries`, builds and servers share a result only if its code, the environment
+ * variables that its file reads and the version of Next.js match.
+ */
 export function cacheComponentsHandler(cache: Cache, options?: CacheHandlerOptions): ComponentsHandler
 /** This signature lets `caches.map(cacheComponentsHandler)` compile. */
 export function cacheComponentsHandler(cache: Cache): ComponentsHandler

@@ -67,7 +67,7 @@ test('edge code can import every name of the client and the handlers', async (t)
 })
 
 test('the manual prints the handler files that the tests run', async (t) => {
-  const manual = readFileSync(join(root, 'docs/nextjs.md'), 'utf8')
+  const manual = readFileSync(join(root, 'examples/recipes/next-handlers.md'), 'utf8')
   for (const file of ['cache/client.js', 'cache/pages.js', 'cache/components.js'])
     t.ok(manual.includes(`// ${file}\n${readFileSync(join(example, file), 'utf8')}`), file)
 })
