@@ -5,7 +5,7 @@ import t, { test } from '#tap'
 import { root } from '../lockfiles/projects.ts'
 import { releasedBuild, releases } from '../long/released-build.ts'
 import { FreshFolder, printedBy } from './fresh-folder.ts'
-import { writePrintedFile } from './printed-files.ts'
+import { copyRecipe } from './printed-files.ts'
 
 /** The pages whose JavaScript is for browsers or other clients. */
 const withoutSdk = ['http-api.md', 'other-languages.md', 'redis-clients.md']
@@ -26,7 +26,8 @@ test("the adapters pass the libraries' own test suites", async (t) => {
     RELEASED_SDK: join(await releasedBuild(releases.previous), 'sdk/dist'),
     EVERY_METHOD: join(import.meta.dirname, '../end-to-end/every-method.js'),
   }
-  for (const recipe of ['worker.js', 'end-other-sessions.ts']) writePrintedFile(folder.path, recipe)
+  copyRecipe('socket-io-worker.js', folder.path, 'worker.js')
+  copyRecipe('end-other-sessions.ts', folder.path)
   for (const suite of ['vitest run', 'node bentocache.js']) {
     const output = await folder.run(suite, variables)
     t.match(output, /passed/i, suite)

@@ -6,7 +6,7 @@ import { Ringhold } from '#sdk/index.js'
 import { until } from '#support/until.js'
 import { test } from '#tap'
 import { FreshFolder } from './fresh-folder.ts'
-import { writePrintedFile } from './printed-files.ts'
+import { copyRecipe } from './printed-files.ts'
 import { build, deploy, type SiteServer, serve } from './site-processes.ts'
 
 /** Requests the cached page. Nitro's keys include the host, so every server gets the same, as behind a load balancer. */
@@ -18,7 +18,8 @@ function pageAt({ url }: SiteServer): Promise<string> {
 
 test('the servers of one build share a page, and another build renders its own', async (t) => {
   const { path: project, node } = await FreshFolder.with(t, 'nitro')
-  for (const recipe of ['nitro.config.ts', 'server/plugins/cache.ts']) writePrintedFile(project, recipe)
+  copyRecipe('nitro-3-config.ts', project, 'nitro.config.ts')
+  copyRecipe('nitro-3-plugin.ts', project, 'server/plugins/cache.ts')
   async function release(): Promise<string> {
     await build(t, project, ['node_modules/.bin/nitro', 'build'])
     return deploy(t, join(project, '.output'))

@@ -7,11 +7,12 @@ import { until } from '#support/until.js'
 import t, { type Test, test } from '#tap'
 import { root } from '../lockfiles/projects.ts'
 import { FreshFolder } from './fresh-folder.ts'
-import { writePrintedFile } from './printed-files.ts'
+import { copyRecipe, writePrintedFile } from './printed-files.ts'
 import { build, buildSecrets, deploy, filesWith, type SiteServer, serve } from './site-processes.ts'
 
 const { path: project, node } = await FreshFolder.with(t, 'nuxt')
-for (const recipe of ['server/plugins/ringhold.ts', 'server/utils/purge.ts']) writePrintedFile(project, recipe)
+writePrintedFile(project, 'server/plugins/ringhold.ts')
+copyRecipe('nuxt-purge.ts', project, 'server/utils/purge.ts')
 const nuxt = 'node_modules/nuxt/bin/nuxt.mjs'
 
 /** Requests a page, checks that it shows a text and that its scripts load, and returns its HTML. */

@@ -10,8 +10,10 @@ import { warningsOf } from './warnings.ts'
 export interface BentoBusOptions {
   readonly client: Ringhold
   /**
-   * The `prefix` of the BentoCache store, which the bus needs to clear its L1 layer. Pass it only if the store's L2 layer
-   * is not `ringholdDriver`, from which the bus learns it. Default: 'bentocache'.
+   * The `prefix` of the BentoCache store, which the bus needs to clear its L1 layer. Pass it only if the store's L2
+   * layer is not `ringholdDriver`, from which the bus learns it. Default: 'bentocache'.
+   *
+   * BentoCache cannot clear L1 if the prefix is empty.
    */
   readonly prefix?: string | undefined
   /** BentoCache's own settings for messages that could not be published. */

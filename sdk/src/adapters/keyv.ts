@@ -22,6 +22,11 @@ const optionTable: OptionTable = {
   advice: { namespace: 'pass it to `new Keyv`', ttl: 'pass it to `new Keyv`' },
 }
 
+/**
+ * A store for Keyv 5 and 6. With the namespace `shop`, keys are stored as `shop:key` with Keyv 5, and as `shop::key`
+ * with Keyv 6 or `useKeyPrefix: false`. If `setMany` cannot store one value, it stores the others, but Keyv reports a
+ * failure for all.
+ */
 export class KeyvRinghold extends EventEmitter {
   /** The namespace, which Keyv sets. */
   namespace: string | undefined

@@ -86,6 +86,14 @@ interface Shared {
  *
  * A failed publish is reported as a gap in the other processes. It subscribes again when a revoked access token is
  * restored.
+ *
+ * - `heartbeatInterval` and `heartbeatTimeout` default to 5,000 and 10,000 ms.
+ * - In an outage, `fetchSockets` and acknowledgements fail, and `serverCount` is `NaN`. A starting server waits two
+ *   seconds for the others, so its calls can miss a server whose event loop is blocked for longer.
+ * - `fetchSockets` and acknowledgements can time out if another server dies during the call or just before the call. If
+ *   that server's connection stays open, as after a power failure, calls can time out until `heartbeatTimeout` has
+ *   passed.
+ * - A message may be as large as the client's `inFlightBytesMax`, and at most 256 MiB.
  */
 export function createAdapter(client: Ringhold, options?: SocketIoOptions): SocketIoAdapterFactory
 export function createAdapter(

@@ -32,8 +32,11 @@ export interface UnstorageOptions extends Omit<RingholdOptions, 'nodes' | 'cache
   /** A cache from the application's existing client. */
   readonly cache?: Cache | undefined
   /**
-   * The URLs of the seed nodes. If `cache` is not given, the driver creates its own client with them. If they are absent
-   * or empty too, it creates that client on its first use, as `Ringhold.fromEnv` does.
+   * The URLs of the seed nodes. If `cache` is not given, the driver creates its own client with them. If they are
+   * absent or empty too, it creates that client on its first use, as `Ringhold.fromEnv` does.
+   *
+   * If the environment has no addresses either, calls reject with RINGHOLD_BAD_OPTION. With `nodes`, the driver reads
+   * no variable.
    */
   readonly nodes?: string | string[] | undefined
   /** The name of the cache that the driver's own client uses. Default: 'unstorage'. */
@@ -43,6 +46,9 @@ export interface UnstorageOptions extends Omit<RingholdOptions, 'nodes' | 'cache
   /**
    * Marks the stored items, for example with a build's ID. Reads treat the items of other versions as missing, whereas
    * listing, removing and clearing cover all versions. Default: none.
+   *
+   * The version is a header before each stored value, so a driver without this option would read it as part of the
+   * value.
    */
   readonly version?: string | undefined
 }
@@ -91,6 +97,10 @@ export interface UnstorageDriver {
   dispose(): Promise<void>
 }
 
+/**
+ * Returns a driver for unstorage. Without `cache`, it creates its own client, which `dispose` closes. The client option
+ * `ttlMs` can then replace `ttl`, and with `failOpen`, the driver prints one warning for each kind of failure.
+ */
 export function ringholdDriver(options: UnstorageOptions = {}): UnstorageDriver {
   const { base, ttl, version, driver: _, ...connection } = checkedDriverOptions(options)
   const { cache, close } = sourceOf(connection)

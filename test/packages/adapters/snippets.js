@@ -32,7 +32,7 @@ function write(path, text) {
 const [root, ...pages] = process.argv.slice(2)
 const files = pages.flatMap((page) => {
   const text = readFileSync(resolve(root, page), 'utf8')
-  if (!page.endsWith('.md')) return write(`snippets/${page}.ts`, text)
+  if (!page.endsWith('.md')) return testedElsewhere.test(text) ? [] : write(`snippets/${page}.ts`, text)
   return [...text.matchAll(/^ *```(?:js|(?<!^#[^\n]*\n\n```)ts)\n(.*?)^ *```$/gms)].flatMap(({ 1: code, index }) => {
     if (testedElsewhere.test(code)) return []
     const line = text.slice(0, index).split('\n').length
