@@ -2,6 +2,17 @@
 //
 // npm install ioredis @ringhold/sdk
 // node copy-from-redis.mjs redis://127.0.0.1:6379/0 http://127.0.0.1:7001 [cache]
+//
+// The script needs Redis 6 or later, and both packages in its own folder. It reads the CLI's `RINGHOLD_TOKEN` and
+// `RINGHOLD_TLS_*` variables. The last argument is the target cache: `default` for database 0, `db1` for database 1,
+// and so on. For Redis Cluster, run it for each primary.
+//
+// - It exits with code 1 if a key fails, but not if it leaves out keys of other types.
+// - It skips every key that Ringhold already has, even a hash with only some of its fields.
+// - A key that is deleted while the script copies it can survive in Ringhold until it expires, so stop the application
+//   if that matters.
+// - The SDK reads copied JSON as a string, unless you change the content type `text/plain` in `readString` to
+//   `application/json`.
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
 import { json } from 'node:stream/consumers'
