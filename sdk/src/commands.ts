@@ -74,7 +74,7 @@ export interface DeleteOptions extends WriteOptions {
   /**
    * Deletes only if the entry has this version, or one of these.
    *
-   * Otherwise the entry stays, and the call returns false, as if the key were missing.
+   * Otherwise the entry stays, and the result is the same as for a missing key.
    */
   readonly ifVersion?: Version | readonly Version[] | undefined
   /**

@@ -37,7 +37,7 @@ const optionTable: OptionTable = {
 /**
  * Returns the bus to pass to BentoCache's `useBus`.
  *
- * A failed publish is reported as a gap in the other processes. It subscribes again when a revoked access token is
+ * A failed publish is reported as a gap in the other processes. The bus subscribes again when a revoked access token is
  * restored.
  */
 export function ringholdBus(options: BentoBusOptions): { options: BentoBusOptions; factory: () => BentoBus } {

@@ -50,6 +50,9 @@ const hasWarned = Symbol.for('ringhold.next.hasWarnedOfVersion')
  * The servers connect as `Ringhold.fromEnv()` does, and RINGHOLD_NEXT_NAME names their caches. A build needs no fleet.
  * Without that variable or RINGHOLD_NODES, `next dev` keeps the cache of Next.js. Throws RINGHOLD_BAD_OPTION for an
  * invalid option, or if it would replace a cache handler.
+ *
+ * It passes its options to the handlers in the variable NEXT_RINGHOLD_OPTIONS. Next.js itself fails to build an edge
+ * route handler with webpack (16.4.0 and 16.5.3), and with Turbopack if `useCache` is on (16.4.0).
  */
 export function withRinghold<Config extends object>(config: Config, options: WithRingholdOptions = {}): Config {
   const { useCache, localBytesMax } = checkedOptions(options, optionTable)

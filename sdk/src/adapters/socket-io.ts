@@ -84,8 +84,8 @@ interface Shared {
 /**
  * Returns the value for Socket.IO's `adapter` option.
  *
- * A failed publish is reported as a gap in the other processes. It subscribes again when a revoked access token is
- * restored.
+ * A failed publish is reported as a gap in the other processes. The adapter subscribes again when a revoked access
+ * token is restored.
  *
  * - `heartbeatInterval` and `heartbeatTimeout` default to 5,000 and 10,000 ms.
  * - In an outage, `fetchSockets` and acknowledgements fail, and `serverCount` is `NaN`. A starting server waits two

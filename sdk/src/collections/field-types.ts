@@ -18,8 +18,8 @@ import { checkSchema, type StandardSchema, summaryOf } from '../validation/stand
  * synchronous, validates on writes and reads. It writes JSON, or uses the cache's codec if the JSON would not match it.
  * It also reads plain text.
  *
- * A schema therefore reads a string with or without JSON's quotes, and a large integer is never rounded to fit it. To
- * read the text of a JSON object, use 'string'.
+ * A schema reads a string with or without JSON's quotes. A large integer is never rounded to fit the schema. To read
+ * the text of a JSON object, use 'string'.
  */
 export type FieldType = 'string' | 'number' | 'bytes' | 'json' | StandardSchema
 
