@@ -116,7 +116,8 @@ export function unauthorized(isAnonymous: boolean, facts?: ErrorFacts): Ringhold
   const detail = isAnonymous
     ? 'the client has no access token, but the node requires one'
     : "the node does not accept the client's access token"
-  const advice = 'Set the `token` option to an access token that `ringhold token` has created for this fleet.'
+  const cure = 'Set the `token` option to an access token that `ringhold token` has created for this fleet.'
+  const advice = isAnonymous ? cure : `${cure} If the fleet is open to every client, send none.`
   return new RingholdError('RINGHOLD_UNAUTHORIZED', { ...facts, detail, advice })
 }
 

@@ -9,9 +9,9 @@ type AccessConfig = Pick<NodeConfig, 'host' | 'secrets' | 'secretFile' | 'isInse
 
 const secretCure = 'Run `openssl rand -hex 32 > secret` once, and give every node that file in RINGHOLD_SECRET_FILE.'
 const tokensCure =
-  'Run `ringhold token app write --file tokens`, which prints an access token for your clients, and give every node ' +
-  'that file in RINGHOLD_TOKENS. To admit every client, as a running fleet must until its clients have access tokens, ' +
-  "create the file with `echo 'anonymous admin' >> tokens`."
+  'Give every node the same file in RINGHOLD_TOKENS. For a new fleet, create it with ' +
+  '`ringhold token app write --file tokens`, which prints an access token for your clients. A running fleet must ' +
+  "admit every client until they have access tokens, so create its file with `echo 'anonymous admin' >> tokens`."
 
 /** Returns whether a node refuses every client that has no certificate. */
 export function requiresCertificates({ tls }: Pick<AccessConfig, 'tls'>): boolean {
