@@ -7,7 +7,6 @@ import {
   brokenLink,
   emptyReplica,
   fleetRestart,
-  leaveAfterFailover,
   longPause,
   lostIncrements,
   lostReplies,
@@ -19,7 +18,6 @@ import {
   shortOutage,
   shortPauses,
   slowCleanup,
-  slowCoordinators,
   slowFetch,
   slowOperations,
   typedFailover,
@@ -48,6 +46,7 @@ const syncTest = testOf('node/replication/rebalance/sync.test', 'an increment du
 const doubtTest = (title: string) => testOf('node/replication/commands/in-doubt.test', title)
 const retryTest = (title: string) => testOf('node/replication/commands/retry-costs.test', title)
 const heldTest = (title: string, sign?: RegExp) => testOf('node/replication/commands/held-replies.test', title, sign)
+const contestTest = (title: string) => testOf('node/replication/ownership/two-coordinators.test', title)
 const outageTest = (sign: RegExp) => testOf('sim/sdk/outages.test', 'an outage costs a client', sign)
 
 /** Returns a test of membership on real networks, in which a stored plan must break this rule. */
@@ -182,14 +181,14 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: "a coordinator confirms another coordinator's writes",
-    caughtBy: slowCoordinators,
+    caughtBy: contestTest('stores the writes of the coordinator'),
     file: '#node/replication/commands/replica-writes.js',
     find: 'this.#contested.add(token);\n        }',
     replace: "this.#contested.add(token); } return 'stored';",
   },
   {
     name: 'a replica that has taken over reports all copies',
-    caughtBy: leaveAfterFailover,
+    caughtBy: contestTest('reports one copy'),
     file: '#node/replication/ownership/ownership.js',
     find: 'this.#context.ring.ownersPerToken - 1',
     replace: 'anyCopies',
@@ -246,7 +245,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'nodes keep backing off from a seed that has left',
-    caughtBy: conditionsPlan('a rolling restart', 'meets its fleet within a second'),
+    caughtBy: conditionsPlan('a rolling restart', 'one fleet remains'),
     file: '#node/membership/membership.js',
     find: 'this.#seeds.memberGone()',
     replace: 'undefined',
@@ -309,7 +308,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'an eviction notice refers to a reused buffer instead of copying the key',
-    caughtBy: 'a key is evicted on one side of a partition and deleted on the other',
+    caughtBy: testOf('node/replication/rebalance/evictions.test', 'the buffer of its key is reused'),
     file: '#node/replication/rebalance/evictions.js',
     find: 'key: new Uint8Array(key), version',
     replace: 'key, version',

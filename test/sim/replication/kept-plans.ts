@@ -23,9 +23,6 @@ export const fleetRestart =
   'all nodes restart while a client retries a write, so no node is left that can deduplicate it'
 export const slowOperations = 'operations on one key overlap, because replicas are far away'
 export const slowCleanup = 'a former owner misses a delete, and its cleanup takes longer than the delete is remembered'
-export const slowCoordinators = 'slow links cause quick failovers, and the coordinators keep serving'
-export const leaveAfterFailover =
-  'a replica leaves after a quick failover, so both coordinators get the same new replica'
 export const typedFailover = 'a coordinator crashes while clients use its counters, sets and rate limiters'
 export const patchedFailover = 'replicas lose the bases of patches, and coordinators crash while writes share a draft'
 export const slowFetch = 'a node crashes, and the new replicas take seconds to fetch large values'

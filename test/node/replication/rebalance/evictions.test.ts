@@ -1,6 +1,7 @@
 /**
  * Tests that evictions propagate from a coordinator to its replicas, and that repair does not restore evicted entries.
  */
+import type { EvictionNotices } from '#node/replication/rebalance/evictions.js'
 import { type Test, test } from '#tap'
 import { Peers } from '../peers.ts'
 
@@ -179,6 +180,20 @@ test('a node ignores eviction notices for keys that it coordinates', async (t) =
   t.equal(peers.version('a', key), 3)
   peers.node('b').parts.peerRequests.serve({ type: 'evict', keyVersions: [keyVersion] }, 'a')
   t.equal(peers.version('b', key), undefined)
+})
+
+test('an eviction notice reaches the right entry although the buffer of its key is reused', async (t) => {
+  const peers = new Peers({ names: ['a', 'b'] })
+  peers.claim()
+  const [evicted, other] = ['k1', 'k2', 'k3', 'k4', 'k5', 'k6'].filter((name) => place(peers, name) === 'a')
+  for (const name of [evicted, other] as string[]) peers.put('b', name, { version: 3 })
+  const key = Buffer.from(evicted as string)
+  const notices = peers.node('a').parts.evictions as EvictionNotices
+  notices.queueNotice('b', { cache: 'default', key, version: 3 })
+  key.write(other as string)
+  peers.run(50)
+  t.equal(peers.version('b', evicted as string), undefined)
+  t.equal(peers.version('b', other as string), 3)
 })
 
 test('a leaving node drops only the entries that their new coordinator has since overwritten or evicted', async (t) => {
