@@ -1,10 +1,7 @@
-/**
- * The rows of the adapters, which are called as their libraries call them. The baseline is the SDK's nearest method.
- * The adapters for Socket.IO and BentoCache's bus add only an envelope to `publish`, and have no rows.
- */
+/** The rows of the adapters, which are called as their libraries call them. The baseline is the SDK's nearest method. */
 import { arrayBuffer as bytesOf } from 'node:stream/consumers'
 import { promisify } from 'node:util'
-import { BentoDriver } from '@ringhold/sdk/bentocache'
+import { BentoBus, BentoDriver } from '@ringhold/sdk/bentocache'
 import { KeyvRinghold } from '@ringhold/sdk/keyv'
 import { msgpack } from '@ringhold/sdk/msgpack'
 import { cacheComponentsHandler, cacheHandler } from '@ringhold/sdk/next'
@@ -15,15 +12,27 @@ import {
   nestThrottlerStorage,
 } from '@ringhold/sdk/rate-limit'
 import { sessionStore } from '@ringhold/sdk/session'
+import { createAdapter } from '@ringhold/sdk/socket.io'
 import { ringholdDriver } from '@ringhold/sdk/unstorage'
 import flexible from 'rate-limiter-flexible'
 import { drain, once, ttlMs } from './inputs.js'
+import { deliveryOf } from './sdk.js'
 
 export function adapters({ cache }) {
   const keyv = new KeyvRinghold(cache)
   const storage = ringholdDriver({ cache })
   const sessions = sessionStore(cache)
   const session = (method, ...values) => promisify(sessions[method]).call(sessions, ...values)
+  const [sendingBus, receivingBus] = ['sender', 'receiver'].map((id) => new BentoBus({ client: cache }).setId(id))
+  const overBus = deliveryOf(
+    (receive) => receivingBus.subscribe('news', receive),
+    (value) => sendingBus.publish('news', value),
+  )
+  const overSocketIo = socketIoDeliveryOf(cache)
+  const overSdk = deliveryOf(
+    (receive) => cache.subscribe('plain', ({ value }) => receive(value)),
+    (value) => cache.publish('plain', value),
+  )
 
   function single({ key }) {
     const express = expressRateLimitStore(cache)
@@ -102,6 +111,8 @@ export function adapters({ cache }) {
       ['Keyv has', () => keyv.has(key), () => cache.has(key)],
       ['unstorage getMeta', () => storage.getMeta(key), () => cache.has(key)],
       ['session touch', () => session('touch', key, data), () => cache.touch(key, { ttlMs })],
+      ['BentoCache bus message', () => overBus(value), () => overSdk(value)],
+      ['Socket.IO message', () => overSocketIo(value), () => overSdk(value)],
     ]
   }
 
@@ -129,6 +140,19 @@ export function adapters({ cache }) {
   }
 
   return { name: 'adapter', baseline: 'SDK', single, value, manyKeys, wholeCache }
+}
+
+/** Returns a function that sends a value from the adapter of one Socket.IO server to that of another. */
+function socketIoDeliveryOf(client) {
+  const adapterOf = (_onServerSideEmit) => createAdapter(client)({ name: '/', server: {}, _onServerSideEmit })
+  let sender
+  return deliveryOf(
+    (receive) => {
+      sender = adapterOf(() => {})
+      return Promise.all([sender.init(), adapterOf(receive).init()])
+    },
+    (value) => sender.serverSideEmit(['news', value]),
+  )
 }
 
 /** Rejects if a read misses, which would look fast. Some adapters do not report a refused write. */

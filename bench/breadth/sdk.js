@@ -14,7 +14,7 @@ export async function scanned(client, pattern, pageKeys = 5_000) {
 }
 
 /** Returns a function that publishes a value, and resolves when a subscriber has it. The first call subscribes. */
-function deliveryOf(subscribe, publish) {
+export function deliveryOf(subscribe, publish) {
   let onMessage
   let subscribed
   return async (value) => {
