@@ -64,7 +64,8 @@ const anyType = fc.oneof(
     'application/x-www-form-urlencoded',
     'multipart/form-data',
   ),
-  fc.stringMatching(/^[a-z]{1,6}\/[a-z][a-z+.-]{0,6}(; ?[a-z]{1,4}=[!-~]{1,6})?$/),
+  // A parameter's value is a token or a quoted string (RFC 9110), and Fastify refuses any other with status 415.
+  fc.stringMatching(/^[a-z]{1,6}\/[a-z][a-z+.-]{0,6}(; ?[a-z]{1,4}=([\w!#$%&'*+.^`|~-]{1,6}|"[!#-[\]-~]{1,6}"))?$/),
 )
 const contents = fc.oneof(
   fc.record({ value: fc.uint8Array({ maxLength: 60 }), contentType: anyType, isJson: fc.constant(false) }),
