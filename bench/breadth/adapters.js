@@ -144,7 +144,10 @@ export function adapters({ cache }) {
 
 /** Returns a function that sends a value from the adapter of one Socket.IO server to that of another. */
 function socketIoDeliveryOf(client) {
-  const adapterOf = (_onServerSideEmit) => createAdapter(client)({ name: '/', server: {}, _onServerSideEmit })
+  const adapterOf = (_onServerSideEmit) => {
+    const namespace = { name: '/', server: {}, _onServerSideEmit }
+    return createAdapter(client)(namespace)
+  }
   let sender
   return deliveryOf(
     (receive) => {
