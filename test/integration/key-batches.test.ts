@@ -10,7 +10,7 @@ import { commandCountOf } from '#node/replication/wire/program-head.js'
 import { type Command, encodeKeyBatch, keyBatchBytesMax, keyBatchCommandsMax } from '#sdk/protocol/index.js'
 import { patienceMs } from '#support/until.js'
 import { test } from '#tap'
-import { Ringhold } from './client.ts'
+import { directOnly, Ringhold } from './client.ts'
 import { addNode } from './in-process-fleet.ts'
 
 const codesOf = async (calls: Promise<unknown>[]) =>
@@ -51,6 +51,8 @@ test('key batches on a real node', async (t) => {
     const client = await Ringhold.connect(options)
     t.teardown(() => client.destroy())
     const key = transport
+    // Behind a load balancer, the first calls would be retried as one batch when the client has found its route.
+    if (directOnly.skip) await client.has(key)
 
     await t.test(
       `a command gets the cache's TTL and limit, and its error spares the others (${transport})`,

@@ -5,7 +5,7 @@ import type { CacheNode } from '#node/index.js'
 import { defaultLimits, highestLimits } from '#sdk/protocol/index.js'
 import { patienceMs } from '#support/until.js'
 import { test } from '#tap'
-import { Ringhold } from './client.ts'
+import { directOnly, Ringhold } from './client.ts'
 import { addNode, agree, settle } from './in-process-fleet.ts'
 
 const { valueBytesMax } = highestLimits
@@ -92,7 +92,7 @@ test('has transfers no value, on any path, and counts as a hit', async (t) => {
   await writer.set('small', 'value')
   const hits = () => nodes.reduce((sum, { counters }) => sum + counters.hits, 0)
   for (const transport of ['stream', 'post'] as const) {
-    for (const routing of ['direct', 'forwarded'] as const) {
+    for (const routing of directOnly.skip ? (['forwarded'] as const) : (['direct', 'forwarded'] as const)) {
       await using client = await Ringhold.connect({ ...options, transport, routing })
       const before = hits()
       const reads = [
