@@ -157,6 +157,11 @@ test('a node returns although its port is taken between the check and its start'
   setEnvironmentData('keepsPort', false)
   await started
   t.equal((await fetch(`${fleet.urls[0]}/readyz`)).status, 200)
+
+  await fleet.kill('node-1')
+  setEnvironmentData('keepsPort', true)
+  await fleet.start('node-1').finally(() => setEnvironmentData('keepsPort', false))
+  t.equal((await fetch(`${fleet.urls[0]}/readyz`)).status, 200, 'also if that happens at every check')
 })
 
 test('closing a fleet during a restart leaves no node running', async (t) => {

@@ -123,11 +123,7 @@ export class TestFleet {
     const env = { ...defaultEnv, ...this.#env, RINGHOLD_NAME: name, RINGHOLD_SEEDS: seeds }
     // No other node is running, so this one need not wait for members that list it.
     if (seeds === '') Object.assign(env, { RINGHOLD_JOIN_TIMEOUT_MS: '0' })
-    const listening = this.#launch(name, env).catch((error: unknown) => {
-      // Another socket can take a former port after the thread has found it free. A second thread checks it again.
-      if (this.#ports.has(name) && this.#starting.has(name)) return this.#launch(name, env)
-      throw error
-    })
+    const listening = this.#launchOnFreePorts(name, env)
     if (seeds === '') this.#founding = listening
     try {
       const { worker, urls } = await listening
@@ -140,9 +136,25 @@ export class TestFleet {
     await this.#waitForConvergence()
   }
 
+  /**
+   * Starts a node, on its former ports if it can. Another socket can take such a port after the thread has found it free.
+   * A second thread then checks the ports again, and a third leaves their choice to the operating system.
+   */
+  async #launchOnFreePorts(name: string, env: Record<string, string>): Promise<Thread> {
+    const former = this.#ports.get(name)
+    for (const ports of former === undefined ? [] : [former, former]) {
+      try {
+        return await this.#launch(name, env, ports)
+      } catch (error) {
+        if (!this.#starting.has(name)) throw error
+      }
+    }
+    return this.#launch(name, env, {})
+  }
+
   /** Starts a node's thread, and resolves when the node has joined. */
-  async #launch(name: string, env: Record<string, string>): Promise<Thread> {
-    const workerData: ThreadData = { ports: this.#ports.get(name) ?? {}, advancedMs: this.#advancedMs }
+  async #launch(name: string, env: Record<string, string>, ports: ThreadData['ports']): Promise<Thread> {
+    const workerData: ThreadData = { ports, advancedMs: this.#advancedMs }
     // Clear `execArgv` so that the nodes do not inherit the test runner's loader hooks.
     const worker = new Worker(new URL('./thread.js', import.meta.url), { env, workerData, execArgv: [] })
     this.#starting.set(name, worker)
