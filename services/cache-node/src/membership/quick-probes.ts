@@ -19,7 +19,7 @@ import type { MembershipCore } from './core.ts'
 import { peersAcrossZones, zonesOf } from './cut-off.ts'
 import { type ExchangeOutcome, probeFailureOf } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
-import type { PeerMessage, ProbeOutcome } from './messages/message.ts'
+import type { Gossip, PeerMessage, Probe, ProbeOutcome } from './messages/message.ts'
 import { cutOffAfterMs } from './settings.ts'
 
 interface QuickProbe {
@@ -32,12 +32,20 @@ interface QuickProbe {
   hasWitness: boolean
 }
 
+/**
+ * The longest time by which a direct probe arrives before the indirect ones that were sent with it. It must be shorter
+ * than the silence after which a node probes, so that a request from before a link broke does not count.
+ */
+const directLeadMs = 100
+
 export class QuickProbes {
   readonly #core: MembershipCore
   readonly #builder: MessageBuilder
   readonly #running = new Map<string, QuickProbe>()
   /** The members whose refusal of a connection is being checked. */
   readonly #refusing = new Set<string>()
+  /** When the latest request of each member has arrived, if that was a moment ago. */
+  readonly #requestedAt = new Map<string, number>()
 
   constructor(core: MembershipCore, builder: MessageBuilder) {
     this.#core = core
@@ -90,8 +98,21 @@ export class QuickProbes {
     if (this.#running.size > 0) this.#running.delete(name)
   }
 
+  /**
+   * Handles another node's request. An indirect probe shows that the requests of the member that has asked for it do not
+   * arrive, unless that member's direct probe has just arrived too.
+   */
+  requested({ from, askedBy }: Gossip | Probe): void {
+    const { now, effects } = this.#core
+    this.#requestedAt.set(from.name, now)
+    if (askedBy === undefined) return
+    const sinceMs = now - (this.#requestedAt.get(askedBy) ?? Number.NEGATIVE_INFINITY)
+    if (sinceMs > directLeadMs) effects.push({ type: 'unreached-by', member: askedBy })
+  }
+
   tick(): void {
-    const { memberList, awake } = this.#core
+    const { memberList, now, awake } = this.#core
+    for (const [name, at] of this.#requestedAt) if (now - at > directLeadMs) this.#requestedAt.delete(name)
     for (const probe of this.#running.values()) {
       if (awake < probe.repeatAt) continue
       probe.repeatAt = Number.POSITIVE_INFINITY
