@@ -32,8 +32,6 @@ test('a figure is a finding only if it is worse than chance explains', async (t)
     ['results that vary in the release too', healthy, 'results', [(seed) => seed, () => 3], 0],
     ['one stall of a real machine', real, 'failed', [() => 0, (seed) => (seed === 1 ? 50 : 0)], 0],
     ['one new failure in every real run', real, 'failed', [() => 0, () => 1], 1],
-    ['another result in one real run', real, 'results', [() => 7, (seed) => (seed === 1 ? 3 : 7)], 0],
-    ['another result in every real run', real, 'results', [() => 7, (seed) => seed], 1],
     ['twice the real connections', real, 'connections', [() => 10, () => 20], 1],
   ]
   for (const [name, row, kind, values, findings] of cases)

@@ -120,12 +120,12 @@ function isSuspect(row: Row, figure: string, pairs: readonly Pair[], errors: num
   const changes = pairs.map(([release, build]) => build - release)
   const changed = changes.filter((change) => change !== 0).length
   if (changed === 0) return false
+  if (kind === 'results') return isNew(figure, pairs)
   if (isNew(figure, pairs)) {
-    // A real machine can stall, which fails calls and lowers the `copies` of writes. There, every run must differ.
+    // A real machine can stall, so there a new failure must occur in every run.
     if (!isSimulated(row)) return changed === pairs.length
     return row.fault === 'no fault' || changed >= pairs.length / 2
   }
-  if (kind === 'results') return false
   const change = mean(changes)
   const variance = sum(changes.map((each) => (each - change) ** 2)) / Math.max(1, pairs.length - 1)
   return change > marginOf(row, kind, mean(before)) + errors * Math.sqrt(variance / pairs.length)

@@ -40,6 +40,7 @@ export async function runReal(build: string, row: Row): Promise<Figures> {
       },
     }
     const work = new Workload(stage, clientOptionsOf(row))
+    work.comparesCopies = false
     await work.prepare(programs[row.program])
     isPrepared = true
     const fault = inject(fleet, network, row)

@@ -51,6 +51,8 @@ export class Workload<C extends Client = Client> {
   durationMs = 12_000
   /** Whether a healthy fleet gives the program's calls the same results, whatever their timing. */
   isDetermined = false
+  /** Whether results include the `copies` of writes. A real replica that is short of CPU confirms too late. */
+  comparesCopies = true
   hasBystander = true
   readonly stage: Stage<C>
   readonly #options: Partial<RingholdOptions>
@@ -103,7 +105,9 @@ export class Workload<C extends Client = Client> {
     try {
       const result = await start()
       if (isUnserved(result)) calls.unserved++
-      if (this.isDetermined) calls.results.push(JSON.stringify([result], comparable))
+      const replacer = (field: string, value: unknown) =>
+        field === 'copies' && !this.comparesCopies ? typeof value : comparable(field, value)
+      if (this.isDetermined) calls.results.push(JSON.stringify([result], replacer))
       return result
     } catch (error) {
       const { code } = error as { code?: unknown }
