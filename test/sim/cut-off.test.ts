@@ -118,11 +118,27 @@ test('a probe through a third node tells its target which member cannot reach it
   const fleet = fleetOf('abc', 1)
   const reports = () => fleet.process('node-2').recordedEffects.filter(({ effect }) => effect.type === 'unreached-by')
   t.strictSame(reports(), [], 'the link tests of a join report nothing')
-  probe(fleet.process('node-1'), fleet.process('node-2'))
-  fleet.run(250)
-  t.strictSame(reports(), [], 'a probe reports nothing if the direct one arrives too')
   fleet.cut(['node-1'], ['node-2'])
   probe(fleet.process('node-1'), fleet.process('node-2'))
   fleet.run(20)
   t.match(reports(), [{ effect: { member: 'node-1' } }])
+})
+
+test("a probe after a client's report tells its target nothing, and does not hide a broken link", async (t) => {
+  for (const isCutBefore of [false, true]) {
+    const fleet = fleetOf('abc', 1)
+    const prober = fleet.process('node-1')
+    const reports = () => fleet.process('node-2').recordedEffects.filter(({ effect }) => effect.type === 'unreached-by')
+    if (isCutBefore) fleet.cut(['node-1'], ['node-2'])
+    prober.perform(prober.membership.probeSilent('node-2', prober.clock.now(), true))
+    // After a cut, the first probe is still running when the second one begins.
+    if (!isCutBefore) {
+      fleet.run(20)
+      t.strictSame(reports(), [])
+      fleet.cut(['node-1'], ['node-2'])
+    }
+    probe(prober, fleet.process('node-2'))
+    fleet.run(20)
+    t.match(reports(), [{ effect: { member: 'node-1' } }])
+  }
 })

@@ -167,7 +167,7 @@ export class NodeCore {
         return peerUrl === undefined ? [] : membership.suspectRing(peerUrl, now())
       }
       case 'probe':
-        return membership.probeSilent(effect.member, now())
+        return membership.probeSilent(effect.member, now(), effect.isReported)
       case 'probe-refusing':
         return membership.probeRefusing(effect.member, now())
       case 'filled':

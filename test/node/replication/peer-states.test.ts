@@ -9,12 +9,21 @@ test('a slow request makes a peer silent, failed probes make it unresponsive, an
   t.equal(peers.stateOf('b'), 'responding')
   peers.requestIsSlow('b', sentAt)
   t.equal(peers.stateOf('b'), 'silent')
-  t.strictSame(context.effects, [{ type: 'probe', member: 'b' }])
+  t.strictSame(context.effects, [{ type: 'probe', member: 'b', isReported: false }])
   t.ok(peers.probesFailed('b', context.now))
   t.equal(peers.stateOf('b'), 'unresponsive')
   peers.received('b', 'request')
   t.equal(peers.stateOf('b'), 'responding')
   t.notOk(peers.probesFailed('b', sentAt), 'probes that are older than the message prove nothing')
+})
+
+test("a probe after a client's report does not delay one after this node's own requests", async (t) => {
+  const { peers, context } = new Peers({ names: ['a', 'b'] }).node('a').parts
+  for (const isReported of [true, true, false, false, true]) peers.probe('b', isReported)
+  t.strictSame(context.effects, [
+    { type: 'probe', member: 'b', isReported: true },
+    { type: 'probe', member: 'b', isReported: false },
+  ])
 })
 
 test('a replica that failed a write is tried once per timeout, until it replies', async (t) => {

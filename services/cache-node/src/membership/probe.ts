@@ -135,7 +135,7 @@ export class IndirectProber {
     this.#inFlight++
     const ownDeadlineMs = Math.min(deadlineMsMax, deadlineMs * shareOfDeadline)
     // In a link test, a node requests a probe of itself.
-    const asked = probe.from.name === target.name ? undefined : { askedBy: probe.from.name }
+    const asked = probe.from.name === target.name || probe.isReported ? undefined : { askedBy: probe.from.name }
     const message = seniority
       ? { ...this.#builder.bare(), seniority }
       : this.#builder.gossip(target.name, [target.name, ...this.#joiningPeersFor(probe)], asked)

@@ -19,7 +19,7 @@ import type { MembershipCore } from './core.ts'
 import { peersAcrossZones, zonesOf } from './cut-off.ts'
 import { type ExchangeOutcome, probeFailureOf } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
-import type { Gossip, PeerMessage, Probe, ProbeOutcome } from './messages/message.ts'
+import type { PeerMessage, ProbeOutcome } from './messages/message.ts'
 import { cutOffAfterMs } from './settings.ts'
 
 interface QuickProbe {
@@ -30,13 +30,9 @@ interface QuickProbe {
   /** The number of probes of this member that are still waiting for a reply or a timeout. */
   pending: number
   hasWitness: boolean
+  /** Whether only a client has found the member silent, so that the witnesses do not tell it of a broken link. */
+  isReported: boolean
 }
-
-/**
- * The longest time by which a direct probe arrives before the indirect ones that were sent with it. It must be shorter
- * than the silence after which a node probes, so that a request from before a link broke does not count.
- */
-const directLeadMs = 100
 
 export class QuickProbes {
   readonly #core: MembershipCore
@@ -44,8 +40,6 @@ export class QuickProbes {
   readonly #running = new Map<string, QuickProbe>()
   /** The members whose refusal of a connection is being checked. */
   readonly #refusing = new Set<string>()
-  /** When the latest request of each member has arrived, if that was a moment ago. */
-  readonly #requestedAt = new Map<string, number>()
 
   constructor(core: MembershipCore, builder: MessageBuilder) {
     this.#core = core
@@ -53,26 +47,31 @@ export class QuickProbes {
   }
 
   /**
-   * Sends the direct and indirect probes to a member. Does nothing if the member is already being probed, or if this
-   * node is itself so slow that timeouts would be unreliable.
+   * Sends the direct and indirect probes to a member. Does nothing if this node is itself so slow that timeouts would be
+   * unreliable. If a client's report has already begun a probe, the witnesses only tell the member of the broken link.
    */
-  begin(name: string): void {
+  begin(name: string, isReported: boolean): void {
     const core = this.#core
     const { memberList, settings, health, now, awake, self } = core
     const member = memberList.livePeer(name)
-    if (!member || health.multiplier > 1 || this.#running.has(name) || this.#running.size >= settings.probeRoundsMax)
-      return
+    const running = this.#running.get(name)
+    if (member && running?.isReported && !isReported) {
+      running.isReported = false
+      this.#askWitnesses(member, () => {})
+    }
+    if (!member || health.multiplier > 1 || running || this.#running.size >= settings.probeRoundsMax) return
     const repeatAt = awake + cutOffAfterMs(settings)
-    const probe: QuickProbe = { name, since: now, repeatAt, pending: 1, hasWitness: false }
+    const probe: QuickProbe = { name, since: now, repeatAt, pending: 1, hasWitness: false, isReported }
     const onDirect = (outcome: ExchangeOutcome): void => this.#count(probe, directResultOf(outcome) !== 'silent')
     if (!this.#send(member, this.#builder.gossip(name), onDirect)) return
     this.#running.set(name, probe)
     const hasZones = zonesOf(core).size > 1
-    probe.pending += this.#askWitnesses(member, (found, { zone }) => {
+    const onWitness = (found: ProbeOutcome, { zone }: Member): void => {
       probe.hasWitness ||= found === 'silent' && !(hasZones && zone === self.zone)
       // A refusal means a crash rather than a stall, and the main failure detector handles crashes at once.
       this.#count(probe, found === 'reply' || found === 'refused')
-    })
+    }
+    probe.pending += this.#askWitnesses(member, onWitness, isReported)
   }
 
   /** Reports a member that has refused a connection as crashed, unless another node reaches it. */
@@ -98,21 +97,8 @@ export class QuickProbes {
     if (this.#running.size > 0) this.#running.delete(name)
   }
 
-  /**
-   * Handles another node's request. An indirect probe shows that the requests of the member that has asked for it do not
-   * arrive, unless that member's direct probe has just arrived too.
-   */
-  requested({ from, askedBy }: Gossip | Probe): void {
-    const { now, effects } = this.#core
-    this.#requestedAt.set(from.name, now)
-    if (askedBy === undefined) return
-    const sinceMs = now - (this.#requestedAt.get(askedBy) ?? Number.NEGATIVE_INFINITY)
-    if (sinceMs > directLeadMs) effects.push({ type: 'unreached-by', member: askedBy })
-  }
-
   tick(): void {
-    const { memberList, now, awake } = this.#core
-    for (const [name, at] of this.#requestedAt) if (now - at > directLeadMs) this.#requestedAt.delete(name)
+    const { memberList, awake } = this.#core
     for (const probe of this.#running.values()) {
       if (awake < probe.repeatAt) continue
       probe.repeatAt = Number.POSITIVE_INFINITY
@@ -123,10 +109,11 @@ export class QuickProbes {
   }
 
   /** Asks a few nodes to probe a member, and returns their number. `done` is called once for each of them. */
-  #askWitnesses(member: Member, done: (found: ProbeOutcome, witness: Member) => void): number {
+  #askWitnesses(member: Member, done: (found: ProbeOutcome, witness: Member) => void, isReported = false): number {
     const witnesses = peersAcrossZones(this.#core, this.#core.settings.indirectProbeCount, member.name)
+    const request = () => ({ ...this.#builder.probe(member), ...(isReported && { isReported }) })
     const ask = (witness: Member): boolean =>
-      this.#send(witness, this.#builder.probe(member), (outcome) => done(indirectResultOf(outcome), witness))
+      this.#send(witness, request(), (outcome) => done(indirectResultOf(outcome), witness))
     return witnesses.filter(ask).length
   }
 

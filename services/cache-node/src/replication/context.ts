@@ -191,7 +191,7 @@ export type ReplicationEffect =
   /** Exchange membership views with this member, because its ring differs from the local one. */
   | { readonly type: 'suspect-ring'; readonly member: string }
   /** Probe this member, because it has left requests unanswered. Call `unresponsive()` if no probe gets a reply. */
-  | { readonly type: 'probe'; readonly member: string }
+  | { readonly type: 'probe'; readonly member: string; readonly isReported: boolean }
   /** Ask other nodes to probe this member, because it has refused a connection. Call `crashed()` if none reaches it. */
   | { readonly type: 'probe-refusing'; readonly member: string }
   /** Pass the peer requests that have already reached this machine to `receive()`, and then call `drained()`. */

@@ -269,7 +269,7 @@ export class ReplicationEngine {
   /** Handles a client's report that a member does not respond. */
   reportSilent(member: string, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
-    this.#parts.peers.probe(member)
+    this.#parts.peers.probe(member, true)
     return this.#end()
   }
 

@@ -42,6 +42,8 @@ export class Peer {
   readonly missed = new MissedWrites()
   lastContactAt = never
   probedAt = never
+  /** When this node last probed the peer only because a client had reported it as silent. */
+  reportedAt = never
   isSilent = false
   unresponsiveUntil = never
   crashedUntil = never
@@ -219,14 +221,18 @@ export class PeerStates {
     if (this.#context.now - sentAt >= probeAfterMs) this.probe(member)
   }
 
-  /** Asks the membership protocol to probe a member, unless that was done a moment ago. */
-  probe(member: string): void {
+  /**
+   * Asks the membership protocol to probe a member, unless that was done a moment ago. A probe after a client's report
+   * does not delay one after this node's own requests, because only that one tells the member of a broken link.
+   */
+  probe(member: string, isReported = false): void {
     const { now, settings, view, self, effects } = this.#context
     if (settings.hedgeAfterMs === 0 || member === self || !view.has(member)) return
     const peer = this.get(member)
-    if (now - peer.probedAt < (peer.lastContactAt > peer.probedAt ? busyProbeGapMs : probeAfterMs)) return
-    peer.probedAt = now
-    effects.push({ type: 'probe', member })
+    const lastAt = isReported ? Math.max(peer.probedAt, peer.reportedAt) : peer.probedAt
+    if (now - lastAt < (peer.lastContactAt > lastAt ? busyProbeGapMs : probeAfterMs)) return
+    peer[isReported ? 'reportedAt' : 'probedAt'] = now
+    effects.push({ type: 'probe', member, isReported })
   }
 
   /**

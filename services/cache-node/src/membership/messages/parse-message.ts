@@ -78,6 +78,7 @@ function message(body: Plain, sender: Member | undefined): PeerMessage {
         ...envelope(body, sender),
         target: { name: text(name, nameCharsMax), peer: url(peer) },
         deadlineMs: integer(body.deadlineMs, 1, deadlineMsMax),
+        ...(body.isReported === true && { isReported: true }),
       }
     }
     case 'probed': {

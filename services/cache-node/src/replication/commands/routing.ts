@@ -320,9 +320,9 @@ export class Routing {
     pending.done.waitsFor?.('node', pending.command, coordinator)
     if (pending.rank === 0) pending.firstTriedAt = now
     // Probe the coordinator if it seems to be down. A ring-aware client or a peer sends a command to this replica only
-    // when it cannot reach the coordinator.
-    if (pending.origin !== 'plain' || this.#peers.stateOf(coordinator) === 'unresponsive')
-      this.#peers.probe(coordinator)
+    // when it cannot reach the coordinator, which counts as a report.
+    const isUnresponsive = this.#peers.stateOf(coordinator) === 'unresponsive'
+    if (pending.origin !== 'plain' || isUnresponsive) this.#peers.probe(coordinator, !isUnresponsive)
     if (!pending.command.isWrite && hedges.tryFirst(pending, coordinator, () => this.resume(pending))) return undefined
     for (let rank = pending.rank; rank < owners.length; rank++) {
       const owner = owners[rank] as string
