@@ -59,6 +59,17 @@ test('a replica that its coordinator cannot reach declines until the withdrawal 
   t.equal(hedge(net, b, key), 'new')
 })
 
+test('a coordinator probes a replica that refuses its hints, although it has sent it no write', async (t) => {
+  const { net, a, key } = fleet()
+  net.fate = ({ from, to }) => (from === 'a' && to === 'b' ? 'refused' : 1)
+  net.run(10)
+  a.perform(a.engine.unresponsive('b', net.now, a.moment))
+  const write = a.set(key, 'new')
+  net.run(1_000)
+  t.match(write.answer, { outcome: { copies: 1 } })
+  t.equal(a.probed[0], 'b')
+})
+
 test('a coordinator that is cut off acknowledges no write, and builds on the value of its replica afterwards', async (t) => {
   const { net, a, b, key } = fleet()
   net.fate = ({ from, to }) => (from === 'a' || to === 'a' ? 'lost' : 1)

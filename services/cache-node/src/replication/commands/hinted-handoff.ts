@@ -265,6 +265,8 @@ export class HintedHandoff {
   ): void {
     if (this.#backlogs.get(owner) !== backlog) return
     if (outcome.type !== 'reply' || outcome.reply.type !== 'applied') {
+      // The writes may have become hints without a request, so no probe need have told the owner that it misses them.
+      if (outcome.type === 'refused') this.#options.peers.probe(owner)
       backlog.inFlight = 0
       return
     }
