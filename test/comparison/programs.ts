@@ -297,7 +297,7 @@ async function largeBurst(work: Workload, client: Client): Promise<void> {
 
 /** A server renders pages while two overlapping reports fill its links for several timeouts. */
 async function narrowLinks(work: Workload, client: Client): Promise<void> {
-  work.hasBystander = false
+  work.hasUnrelatedCalls = false
   const [rows, pages] = [keysOf('row', 1_200), keysOf('page', 12)]
   const limiter = client.limiter('visitors', { limit: 1_000, periodMs: 1_000 })
   await (await work.connect()).setMany([...entriesOf(rows, 3_000), ...entriesOf(pages, 50)], patient)
@@ -321,7 +321,7 @@ async function narrowLinks(work: Workload, client: Client): Promise<void> {
 /** Clients sleep through the fault, and make a few calls soon after it, or much later. One calls every two seconds. */
 async function idleClient(work: Workload, first: Client): Promise<void> {
   work.durationMs = 40_000
-  work.hasBystander = false
+  work.hasUnrelatedCalls = false
   const clients = [first, await work.connect({ nearCache: {} })]
   const early = await Promise.all(Array.from({ length: 5 }, () => work.connect()))
   const keys = keysOf('idle', 6)
@@ -404,7 +404,7 @@ async function listings(work: Workload<Ringhold>, client: Ringhold): Promise<voi
 
 /** Popular pages of several sizes compete for the nodes' memory with pages that are never read. */
 async function fullMemory(work: Workload<Ringhold>, client: Ringhold): Promise<void> {
-  work.hasBystander = false
+  work.hasUnrelatedCalls = false
   work.every(100, async (index) => {
     await work.call('unread pages', () => client.setMany(entriesOf(keysOf(`unread-${index}`, 10), 100_000)))
     for (const bytes of [1_000, 100_000]) {

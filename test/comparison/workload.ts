@@ -23,7 +23,7 @@ export interface Stage<C extends Client = Client> {
   limitBandwidth?(bytesPerSecond: number): void
 }
 
-/** Connects its clients, stores its data and declares its tasks. The first client is shared with the bystander. */
+/** Connects its clients, stores its data and declares its tasks. The unrelated calls use its first client too. */
 export type Program<C extends Client = Client> = (work: Workload<C>, client: C) => Promise<void>
 
 /** The figures of a run, named `subject: kind`. More is worse for every kind but `results`, which is a checksum. */
@@ -53,7 +53,7 @@ export class Workload<C extends Client = Client> {
   isDetermined = false
   /** Whether results include the `copies` of writes. A real replica that is short of CPU confirms too late. */
   comparesCopies = true
-  hasBystander = true
+  hasUnrelatedCalls = true
   readonly stage: Stage<C>
   readonly #options: Partial<RingholdOptions>
   readonly #clients: C[] = []
@@ -132,19 +132,19 @@ export class Workload<C extends Client = Client> {
     this.#counts[figure] = (this.#counts[figure] ?? 0) + by
   }
 
-  /** Sets up a program, and a bystander that uses the same client and cache for keys that the victim does not hold. */
+  /** Sets up a program, and unrelated calls on the same client and cache, for keys that the victim does not hold. */
   async prepare(program: Program<C>): Promise<void> {
     const client = await this.connect()
     this.#ring = client.ring
     await program(this, client)
-    if (!this.hasBystander) return
+    if (!this.hasUnrelatedCalls) return
     const keys = Array.from({ length: 8 }, (_, at) => this.keyOn('others', `bystander-${at}`))
     await Promise.all(keys.map((key) => client.set(key, 'value', patient)))
     this.every(150, (index, draw) => {
       const { lateDeletes, lateInvalidations } = client.stats()
       this.count('clients: late retries', lateDeletes + lateInvalidations)
       const key = keys[draw(keys.length)] as string
-      return this.call('bystander', () => (index % 4 === 0 ? client.set(key, 'value') : client.get(key)))
+      return this.call('unrelated', () => (index % 4 === 0 ? client.set(key, 'value') : client.get(key)))
     })
   }
 
