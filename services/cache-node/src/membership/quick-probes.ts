@@ -47,8 +47,9 @@ export class QuickProbes {
   }
 
   /**
-   * Sends the direct and indirect probes to a member. Does nothing if this node is itself so slow that timeouts would be
-   * unreliable. If a client's report has already begun a probe, the witnesses only tell the member of the broken link.
+   * Sends the direct and indirect probes to a member. Starts no probe if one is running, or if this node is itself so
+   * slow that timeouts would be unreliable. If the running probe came from a client's report and this one does not, the
+   * witnesses are asked again, so that they tell the member of the broken link.
    */
   begin(name: string, isReported: boolean): void {
     const core = this.#core

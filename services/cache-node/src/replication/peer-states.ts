@@ -222,8 +222,8 @@ export class PeerStates {
   }
 
   /**
-   * Asks the membership protocol to probe a member, unless that was done a moment ago. A probe after a client's report
-   * does not delay one after this node's own requests, because only that one tells the member of a broken link.
+   * Asks the membership protocol to probe a member, unless that was done a moment ago. `isReported` says that only a
+   * client has found the member silent. Such a probe never delays the other kind, which reports a broken link to it.
    */
   probe(member: string, isReported = false): void {
     const { now, settings, view, self, effects } = this.#context

@@ -265,7 +265,7 @@ export class HintedHandoff {
   ): void {
     if (this.#backlogs.get(owner) !== backlog) return
     if (outcome.type !== 'reply' || outcome.reply.type !== 'applied') {
-      // The writes may have become hints without a request, so no probe need have told the owner that it misses them.
+      // The probe tells the owner that it is missing writes. Those that became hints at once have caused no probe.
       if (outcome.type === 'refused') this.#options.peers.probe(owner)
       backlog.inFlight = 0
       return
