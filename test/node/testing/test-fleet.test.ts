@@ -171,3 +171,24 @@ test('closing a fleet during a restart leaves no node running', async (t) => {
   await Promise.all([t.rejects(fleet.start('node-1'), { code: 'RINGHOLD_INTERNAL' }), fleet.close()])
   t.strictSame(fleet.urls, [])
 })
+
+test('closing a fleet ends a start that is waiting for the first node', async (t) => {
+  const fleet = await createTestFleet({ nodes: 1 })
+  t.teardown(() => fleet.close())
+  await fleet.kill('node-1')
+  // The fleet closes when the first node has just reported its ports, and the second one is about to start.
+  const { emit } = Worker.prototype
+  const closed = new Promise<void>((resolve) => {
+    const events = t.capture(Worker.prototype, 'emit', function (this: Worker, name, ...rest) {
+      const hadListeners = emit.call(this, name, ...rest)
+      if (name !== 'message') return hadListeners
+      events.restore()
+      resolve(fleet.close())
+      return hadListeners
+    })
+  })
+  const [, second] = await Promise.allSettled([fleet.start('node-1'), fleet.start('node-2')])
+  await closed
+  t.match(second, { reason: { code: 'RINGHOLD_INTERNAL' } })
+  t.strictSame(fleet.urls, [])
+})

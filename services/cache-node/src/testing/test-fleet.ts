@@ -83,6 +83,8 @@ export class TestFleet {
   /** The ports on which each node has last served clients, by node name. */
   readonly #ports = new Map<string, ThreadData['ports']>()
   #advancedMs = 0
+  /** The number of calls of `close`, by which a waiting `start` notices one. */
+  #closes = 0
 
   /** @internal Use `createTestFleet` instead. */
   constructor(env: Readonly<Record<string, string>>) {
@@ -116,8 +118,10 @@ export class TestFleet {
    * already running, and otherwise like `createTestFleet`.
    */
   async start(name: string): Promise<void> {
+    const closes = this.#closes
     // Two nodes without seeds would each found a fleet of their own.
     if (this.#founding !== undefined) await this.#founding
+    if (closes !== this.#closes) throw unexpectedExit()
     if (this.#threads.has(name) || this.#starting.has(name)) throw badOption(`${name} is already running`)
     const seeds = [...this.#threads.values()].map(({ urls }) => urls.peer).join()
     const env = { ...defaultEnv, ...this.#env, RINGHOLD_NAME: name, RINGHOLD_SEEDS: seeds }
@@ -238,6 +242,7 @@ export class TestFleet {
 
   /** Terminates all nodes, including those that are still starting. */
   async close(): Promise<void> {
+    this.#closes++
     const starting = [...this.#starting.values()]
     this.#starting.clear()
     await Promise.all(starting.map((worker) => worker.terminate()))
