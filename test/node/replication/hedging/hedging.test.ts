@@ -70,6 +70,29 @@ test('a coordinator probes a replica that refuses its hints, although it has sen
   t.equal(a.probed[0], 'b')
 })
 
+test('a coordinator probes a replica that misses a write, although the requests of that replica arrive', async (t) => {
+  const { net, a, b, key } = fleet()
+  net.fate = ({ to, isReply }) => (to === 'b' && !isReply ? 'lost' : 1)
+  const write = a.set(key, 'new')
+  while (write.answer === undefined) {
+    b.get(key)
+    net.run(20)
+  }
+  t.match(write.answer, { outcome: { copies: 1 } })
+  t.strictSame(a.probed, ['b'])
+})
+
+test('a coordinator probes a replica that leaves its hints unanswered, although its requests arrive', async (t) => {
+  const { net, a, b, key } = fleet()
+  net.fate = ({ to, isReply }) => (to === 'b' && !isReply ? 'lost' : 1)
+  a.perform(a.engine.unresponsive('b', net.now, a.moment))
+  const write = a.set(key, 'new')
+  net.run(10)
+  t.match(write.answer, { outcome: { copies: 1 } })
+  for (const endAt = net.now + 5_000; net.now < endAt; net.run(20)) b.get(key)
+  t.equal(a.probed[0], 'b')
+})
+
 test('a coordinator that is cut off acknowledges no write, and builds on the value of its replica afterwards', async (t) => {
   const { net, a, b, key } = fleet()
   net.fate = ({ from, to }) => (from === 'a' || to === 'a' ? 'lost' : 1)

@@ -266,7 +266,7 @@ export class HintedHandoff {
     if (this.#backlogs.get(owner) !== backlog) return
     if (outcome.type !== 'reply' || outcome.reply.type !== 'applied') {
       // The probe tells the owner that it is missing writes. Those that became hints at once have caused no probe.
-      if (outcome.type === 'refused') this.#options.peers.probe(owner)
+      if (outcome.type !== 'reply') this.#options.peers.probe(owner)
       backlog.inFlight = 0
       return
     }

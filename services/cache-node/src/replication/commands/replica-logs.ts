@@ -379,9 +379,11 @@ export class ReplicaLogs {
     this.unreplicatedBytes = reduced(this.unreplicatedBytes, batch.request.records.length, 'unreplicated bytes')
     this.#context.slowLog.replicaReplied(replica.name, batch.sentAt)
     const results = outcome.type === 'reply' && outcome.reply.type === 'applied' ? outcome.reply.results : undefined
-    if (outcome.type !== 'reply') this.#options.peers.writeFailed(replica.peer)
-    // A silent replica is probed anyway. The indirect probes tell it that it is missing writes.
-    if (outcome.type === 'refused') this.#options.peers.probe(replica.name)
+    if (outcome.type !== 'reply') {
+      this.#options.peers.writeFailed(replica.peer)
+      // The indirect probes tell the replica that it is missing writes.
+      this.#options.peers.probe(replica.name)
+    }
     if (batch.buffer !== undefined) this.#options.memory.give(batch.buffer)
     batch.buffer = undefined
     for (let at = 0; at < count; at++) {
