@@ -231,7 +231,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a node serves requests immediately after a pause, without fencing',
-    caughtBy: longPause,
+    caughtBy: 1,
     file: '#node/membership/fence.js',
     find: 'return this.#wokeAt !== undefined || now - this.#tickedAt > this.#afterMs;',
     replace: 'return false;',

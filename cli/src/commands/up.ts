@@ -46,7 +46,7 @@ export function addUp(program: Command, shell: Shell): void {
     .command('up')
     .summary('run a local fleet until Ctrl-C')
     .description(
-      'Starts nodes on 127.0.0.1, waits until they agree on the ring, and restarts any node that crashes. Ctrl-C stops all nodes gracefully, and a second Ctrl-C kills them. Other commands find this fleet through its state directory (RINGHOLD_STATE_DIR). The nodes inherit fleet-wide variables such as RINGHOLD_COPIES, RINGHOLD_CACHES, RINGHOLD_SECRET, RINGHOLD_TOKENS, RINGHOLD_TLS_CERT and RINGHOLD_LOG_LEVEL. With RINGHOLD_TOKENS, the command needs one of the access tokens, and generates a secret if none is set.',
+      'Starts nodes on 127.0.0.1, waits until they are ready, and restarts any node that crashes. Ctrl-C stops all nodes gracefully, and a second Ctrl-C kills them. Other commands find this fleet through its state directory (RINGHOLD_STATE_DIR). The nodes inherit fleet-wide variables such as RINGHOLD_COPIES, RINGHOLD_CACHES, RINGHOLD_SECRET, RINGHOLD_TOKENS, RINGHOLD_TLS_CERT and RINGHOLD_LOG_LEVEL. With RINGHOLD_TOKENS, the command needs one of the access tokens, and generates a secret if none is set.',
     )
     .option('--nodes <count>', 'number of nodes', integerInRange(1, nodesMax), 5)
     .option(

@@ -3,9 +3,9 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Topology } from '@ringhold/sdk/internal/protocol'
 import { hasConverged, statusIn } from './agreement.ts'
-import { fetchTopology } from './node-api.ts'
+import { fetchHealth, fetchTopology } from './node-api.ts'
 
-/** Timeout for one topology request. A node that takes longer is queried again in the next poll. */
+/** Timeout for one request. A node that takes longer is queried again in the next poll. */
 const answerMsMax = 1_000
 
 export interface NodeAddress {
@@ -21,14 +21,24 @@ export interface ConvergenceOptions {
 }
 
 /**
- * Waits until all nodes report each other as alive and agree on the ring. Returns their topologies, or undefined on
- * timeout.
+ * Waits until all nodes report each other as alive, agree on the ring and are ready. Returns their topologies, or
+ * undefined on timeout.
  */
 export function waitForConvergence(
   nodes: readonly NodeAddress[],
   options: ConvergenceOptions,
 ): Promise<Topology[] | undefined> {
-  return waitUntil(() => convergedViews(nodes, options.token), options)
+  return waitUntil(async () => {
+    const views = await convergedViews(nodes, options.token)
+    return views !== undefined && (await areReady(nodes, options.token)) ? views : undefined
+  }, options)
+}
+
+async function areReady(nodes: readonly NodeAddress[], token: string | undefined): Promise<boolean> {
+  const answers = await Promise.allSettled(
+    nodes.map(({ url }) => fetchHealth({ url }, { timeoutMs: answerMsMax, token })),
+  )
+  return answers.every((answer) => answer.status === 'fulfilled' && answer.value.unready === undefined)
 }
 
 /**

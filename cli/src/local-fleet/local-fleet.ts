@@ -2,7 +2,7 @@
  * Manages the lifecycle of a local fleet: its supervisor, control socket and state directory.
  *
  *      open      checks the state directory and the ports, and that no other supervisor is running; starts the console
- *      start     opens the control socket, spawns the nodes, and waits until they agree on the ring
+ *      start     opens the control socket, spawns the nodes, and waits until they are ready
  *      close     stops the nodes gracefully, and removes the socket and fleet.json
  *
  * Always call `close` in a `finally` block, or processes and files may be left behind.
@@ -105,8 +105,8 @@ export class LocalFleet {
   }
 
   /**
-   * Starts the nodes and returns their topologies once they agree, or undefined if `signal` aborts first. Rejects with
-   * RINGHOLD_NODE_FAILED if a node keeps crashing, and with RINGHOLD_RING_UNSETTLED on timeout.
+   * Starts the nodes and returns their topologies once they are ready, or undefined if `signal` aborts first. Rejects
+   * with RINGHOLD_NODE_FAILED if a node keeps crashing, and with RINGHOLD_RING_UNSETTLED on timeout.
    */
   async start(options: { deadlineMs: number; signal: AbortSignal }): Promise<Topology[] | undefined> {
     makeFolder(this.#logDir, 'log directory', '--log-dir')

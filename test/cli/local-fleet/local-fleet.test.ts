@@ -18,6 +18,8 @@ async function statusOf(fleet: FleetUnderTest, name: string): Promise<string | u
 
 test('nodes stop and start on command, and restart automatically after a crash', async (t) => {
   const fleet = await startFleet(t, ['--nodes', '3'])
+  const probeOf = async (name: string) => (await fetch(`${fleet.node(name).url}/readyz`)).status
+  t.strictSame(await Promise.all(['node-1', 'node-2', 'node-3'].map(probeOf)), [200, 200, 200])
   const agreement = () =>
     until(async () => (await fleet.call(['members'])).code === 0, 'all three nodes agree', { everyMs: 200 })
 

@@ -13,6 +13,8 @@ test('a test fleet keeps serving when a node is killed, restarted or frozen', {
 }, async (t) => {
   await using fleet = await createTestFleet()
   t.strictSame(Object.keys(fleet.nodes).sort(), ['node-1', 'node-2', 'node-3'])
+  const probes = await Promise.all(fleet.urls.map(async (url) => (await fetch(`${url}/readyz`)).status))
+  t.strictSame(probes, [200, 200, 200])
   await using cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: patienceMs })
   const keys = Array.from({ length: 100 }, (_, at) => `key-${at}`)
   await cache.setMany(keys.map((key) => [key, key]))

@@ -32,31 +32,6 @@ export function limitsLike(breaches: readonly string[], limits = knownLimits): s
 }
 
 export const knownLimits: Readonly<Record<string, KnownLimit>> = {
-  'a node joins an empty fleet, and is ready before repair has copied the first writes': {
-    breach: /is ready, but node-\d lacks/,
-    plan: {
-      seed: 830843,
-      nodes: 3,
-      seedsKnown: 4,
-      copies: 2,
-      keys: 200,
-      clients: 3,
-      gapMs: 20,
-      latencyMs: [5, 60],
-      ordered: true,
-      duplicates: 0,
-      expiring: 0.1,
-      tombstoneGraceMs: 180000,
-      hasTickets: true,
-      hedgeAfterMs: 50,
-      chaosMs: 7219,
-      faults: [
-        { type: 'crash', at: 1380, node: 1, ms: 9098 },
-        { type: 'crash', at: 5461, node: 2, ms: 40 },
-        { type: 'crash', at: 6219, node: 3, ms: 1654 },
-      ],
-    },
-  },
   'nodes restart on both sides of a partition and form two fleets, and one drops a tag invalidation that the other lacks':
     {
       breach: /was read although it was invalidated/,

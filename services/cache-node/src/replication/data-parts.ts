@@ -90,7 +90,7 @@ export const dataParts: PartsFactory = (shared, memory = heapMemory) => {
     handoverSteps,
   })
   const firstCopies = new FirstCopies({ ...shared, pulls, applier })
-  const fill = new Fill({ ...shared, pulls, applier, onEnd: (hasEntries) => hasEntries && firstCopies.begin() })
+  const fill = new Fill({ ...shared, pulls, applier, onEnd: () => firstCopies.begin() })
   return {
     sync,
     repair,

@@ -59,7 +59,7 @@ function hasConverged(names: readonly string[]): boolean {
   const serving = [...node.view.values()].filter(({ status }) => status === 'alive' || status === 'suspect')
   if (serving.length !== names.length || serving.some(({ name }) => !names.includes(name))) return false
   const { tokens, underReplicatedTokens, syncingTokens } = node.replication
-  return tokens.claiming + tokens.provisional + underReplicatedTokens + syncingTokens === 0
+  return node.isReplicated && tokens.claiming + tokens.provisional + underReplicatedTokens + syncingTokens === 0
 }
 
 async function drain(): Promise<readonly string[]> {

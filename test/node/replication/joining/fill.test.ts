@@ -64,6 +64,24 @@ test('a node enters the ring without a ring token whose stream keeps breaking, a
   t.equal(b.storedValue('k'), 'new')
 })
 
+test('a node that has found the fleet empty is ready once it has the writes that came before its ring', async (t) => {
+  const net = new SmallNet(['a'], { parts: dataParts })
+  const [a, b] = [net.node('a'), net.add('b')]
+  net.setView({ a: 'alive', b: 'joining' })
+  b.fill()
+  net.run(10)
+  t.ok(b.isFilled)
+  const keys = Array.from({ length: 20 }, (_, at) => `key-${at}`)
+  for (const key of keys) a.set(key, 'early')
+  net.setView(net.all)
+  while (net.now < joinStallMsMax && !(b.engine.status.tokens.claiming === 0 && b.engine.hasFirstCopies)) net.run(1)
+  t.ok(net.now < joinStallMsMax)
+  t.strictSame(
+    keys.filter((key) => b.storedValue(key) === undefined),
+    [],
+  )
+})
+
 test('both sides end a stream that is not confirmed', async (t) => {
   const { net, a, b, fates, until, sent } = filling()
   until(() => b.engine.hasFollowed)

@@ -50,8 +50,8 @@ export interface FillOptions extends UnverifiedCopiesOptions {
   readonly rpc: PeerRpc
   readonly pulls: Pulls
   readonly applier: RecordApplier
-  /** Called at the end of the fill. `hasEntries` is false if the fleet is known to be empty. */
-  readonly onEnd: (hasEntries: boolean) => void
+  /** Called at the end of the fill. */
+  readonly onEnd: () => void
 }
 
 export class Fill implements PullListener {
@@ -126,8 +126,7 @@ export class Fill implements PullListener {
     const { now, ring } = this.#context
     const sources = [...this.#sources.values()]
     for (const source of sources) if (now - source.confirmedAt > followLeaseMs) this.#drop(source, source.followed)
-    if (sources.every(({ name, isEmpty }) => isEmpty || this.#options.peers.isAway(name)))
-      return void this.#end({ hasEntries: false })
+    if (sources.every(({ name, isEmpty }) => isEmpty || this.#options.peers.isAway(name))) return void this.#end()
     if (ring.members.length === 0 || this.#hasStalled()) return void this.#end()
     const isKnown = sources.every(({ confirmedAt }) => confirmedAt > never)
     if (isKnown && this.#plannedFor !== ring) this.#plan(this.#futureRing())
@@ -236,7 +235,7 @@ export class Fill implements PullListener {
     if (used.length > 0) store.drop(used)
   }
 
-  #end({ hasEntries = true } = {}): void {
+  #end(): void {
     if (this.#hasFollowed && !this.#hasReplicas)
       for (const { name, followed } of this.#sources.values()) this.unverified.add(name, followed)
     this.#futureRing = undefined
@@ -246,7 +245,7 @@ export class Fill implements PullListener {
       this.#context.log('info', 'filled before entering the ring', { tokens: this.#filled.size, rounds: this.#round })
     }
     if (!this.#context.isStoreEmpty) this.#empty(TokenSet.all().without(this.#filled))
-    this.#options.onEnd(hasEntries)
+    this.#options.onEnd()
     this.#context.effects.push({ type: 'filled' })
   }
 }
