@@ -1,13 +1,13 @@
 /**
- * `ringhold start` restarts a local node, and `ringhold add` starts a new one. Both wait until all nodes report it as
- * alive.
+ * `ringhold start` restarts a local node, and `ringhold add` starts a new one. Both wait until it is ready and all
+ * nodes report it as alive.
  */
 import { bytesOf } from '@ringhold/cache-node/internal/settings'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
 import { type Context, fillTimeoutMs, type Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
-import { convergedViews, waitUntil } from '../fleet/convergence.ts'
+import { areReady, convergedViews, waitUntil } from '../fleet/convergence.ts'
 import { fetchStats } from '../fleet/node-api.ts'
 import { askSupervisor } from '../local-fleet/control-client.ts'
 import { ignoredVariableWarnings } from '../local-fleet/ignored-variables.ts'
@@ -21,7 +21,7 @@ export function addStart(program: Command, shell: Shell): void {
     .command('start')
     .summary('restart or resume a local node')
     .description(
-      'Restarts a stopped node of the local fleet, or resumes a frozen one, then waits up to --timeout (default: 5m) until it has been filled and all nodes report it as alive. If RINGHOLD_MEMORY is set, a stopped node starts with that size.',
+      'Restarts a stopped node of the local fleet, or resumes a frozen one, then waits up to --timeout (default: 5m) until it is ready and all nodes report it as alive. If RINGHOLD_MEMORY is set, a stopped node starts with that size.',
     )
     .argument('<node>', 'node name, or its number (2 means node-2)')
     .addHelpText('before', examples('ringhold start node-2'))
@@ -37,7 +37,7 @@ export function addAdd(program: Command, shell: Shell): void {
     .command('add')
     .summary('add a node to the local fleet')
     .description(
-      'Starts an additional node on the next free ports, then waits up to --timeout (default: 5m) until it has been filled and all nodes report it as alive. If RINGHOLD_MEMORY is set, the node gets that size.',
+      'Starts an additional node on the next free ports, then waits up to --timeout (default: 5m) until it is ready and all nodes report it as alive. If RINGHOLD_MEMORY is set, the node gets that size.',
     )
     .option('--name <name>', 'node name (default: the next node-N)')
     .addHelpText('before', examples('ringhold add', 'ringhold add --name big-one'))
@@ -69,7 +69,7 @@ export async function bringUp(
   const { name, url, pid, respPort } = current ?? node
   const document = { node: name, url, respPort, pid, changed, settled: seenBy !== undefined, nodes: seenBy, ms }
   if (seenBy === undefined) {
-    const note = `Started ${name} at ${url}, but some nodes still did not report it as alive after ${secondsText(ms)}. See ${node.log}`
+    const note = `Started ${name} at ${url}, but it was still not ready, or some nodes did not report it as alive, after ${secondsText(ms)}. See ${node.log}`
     return { document, note, exitCode: exitCodes.degraded }
   }
   const request = { timeoutMs: context.requestTimeoutMs, token: context.localToken }
@@ -96,13 +96,15 @@ export async function bringUp(
 }
 
 /**
- * Returns the number of running nodes if their views have converged, otherwise undefined. Throws if the named node
- * failed to start.
+ * Returns the number of running nodes if their views have converged and the named node is ready, otherwise undefined.
+ * Throws if the named node failed to start.
  */
 async function convergedNodeCount(context: Context, name: string): Promise<number | undefined> {
   const nodes = await askSupervisor(context.stateFolder, { action: 'status' })
   const failed = nodes.find((node) => node.name === name && node.phase === 'failed')
   if (failed) throw nodeFailure(failed)
   const running = nodes.filter(({ phase }) => phase === 'running' || phase === 'waiting')
-  return (await convergedViews(running, context.localToken))?.length
+  const views = await convergedViews(running, context.localToken)
+  const started = running.filter((node) => node.name === name)
+  return views !== undefined && (await areReady(started, context.localToken)) ? views.length : undefined
 }

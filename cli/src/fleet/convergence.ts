@@ -21,20 +21,24 @@ export interface ConvergenceOptions {
 }
 
 /**
- * Waits until all nodes report each other as alive, agree on the ring and are ready. Returns their topologies, or
- * undefined on timeout.
+ * Waits until all nodes report each other as alive and agree on the ring, and then until they are ready. Returns their
+ * topologies, or undefined if they do not agree in time. Nodes that agree already serve, so late readiness is no failure.
  */
-export function waitForConvergence(
+export async function waitForConvergence(
   nodes: readonly NodeAddress[],
   options: ConvergenceOptions,
 ): Promise<Topology[] | undefined> {
-  return waitUntil(async () => {
-    const views = await convergedViews(nodes, options.token)
-    return views !== undefined && (await areReady(nodes, options.token)) ? views : undefined
-  }, options)
+  const { deadlineMs, token, signal } = options
+  const endAt = performance.now() + deadlineMs
+  const views = await waitUntil(() => convergedViews(nodes, token), options)
+  if (views === undefined) return undefined
+  const poll = async () => (await areReady(nodes, token)) || undefined
+  await waitUntil(poll, { deadlineMs: endAt - performance.now(), signal })
+  return signal?.aborted ? undefined : views
 }
 
-async function areReady(nodes: readonly NodeAddress[], token: string | undefined): Promise<boolean> {
+/** Polls the nodes once, and returns whether all of them pass their readiness probe. */
+export async function areReady(nodes: readonly NodeAddress[], token: string | undefined): Promise<boolean> {
   const answers = await Promise.allSettled(
     nodes.map(({ url }) => fetchHealth({ url }, { timeoutMs: answerMsMax, token })),
   )

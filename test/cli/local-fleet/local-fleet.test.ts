@@ -97,6 +97,7 @@ test('nodes stop and start on command, and restart automatically after a crash',
 
   await t.test('add starts an additional node', async (t) => {
     t.match(await fleet.json(['add']), { node: 'node-4', changed: true, settled: true, nodes: 4 })
+    t.equal(await probeOf('node-4'), 200)
     t.match(await fleet.json(['add', '--name', 'extra']), { node: 'extra', nodes: 5 })
     t.match(await fleet.call(['add', '--name', 'extra']), { code: 2, stderr: /already has a node named extra/ })
     t.match(await fleet.call(['kill', 'no-such-node']), {
