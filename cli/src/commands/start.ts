@@ -89,7 +89,7 @@ export async function bringUp(
   return {
     document: { ...document, memoryBytesMax, ...(warnings.length > 0 && { warnings }) },
     ...(changed && {
-      text: `Started ${name} at ${url}${size}; ${plural(seenBy, 'node')} reported it as alive after ${secondsText(ms)}.`,
+      text: `Started ${name} at ${url}${size}; ${plural(seenBy, 'node')} reported it as alive, and it was ready after ${secondsText(ms)}.`,
     }),
     ...(notes.length > 0 && { note: notes.join('\n') }),
   }

@@ -136,11 +136,21 @@ async function superviseFleet(context: Context, options: UpOptions, data: DataFi
     const inherited = Object.fromEntries(sharedVariables.map((name) => [name, context.env[name]]))
     for (const message of variableWarnings(inherited)) show({ event: 'warning', message })
     const views = await fleet.start({ deadlineMs: context.convergenceTimeoutMs, signal: stop.signal })
-    const isReady =
+    // Nodes that agree already serve. The restore does not wait for readiness, because it skips keys that clients have
+    // written by then.
+    const hasStarted =
       views && (data === undefined || (await restoreData(data, accessTo(fleet, context), stop.signal, show)))
-    if (isReady) showFleet(context, { fleet, views, startedAt })
+    if (hasStarted) {
+      const deadlineMs = startedAt + context.convergenceTimeoutMs - performance.now()
+      const isReady = await fleet.waitForReadiness({ deadlineMs, signal: stop.signal })
+      if (!stop.signal.aborted) {
+        if (!isReady)
+          show({ event: 'warning', message: 'the fleet serves, but some nodes still fail their readiness probe' })
+        showFleet(context, { fleet, views, startedAt })
+      }
+    }
     await stop.received()
-    if (isReady && data) {
+    if (hasStarted && data) {
       hold?.keep()
       isSaving = true
       show({ event: 'saving', file: data.path })

@@ -21,20 +21,26 @@ export interface ConvergenceOptions {
 }
 
 /**
- * Waits until all nodes report each other as alive and agree on the ring, and then until they are ready. Returns their
- * topologies, or undefined if they do not agree in time. Nodes that agree already serve, so late readiness is no failure.
+ * Waits until all nodes report each other as alive and agree on the ring. Returns their topologies, or undefined on
+ * timeout.
  */
-export async function waitForConvergence(
+export function waitForConvergence(
   nodes: readonly NodeAddress[],
   options: ConvergenceOptions,
 ): Promise<Topology[] | undefined> {
-  const { deadlineMs, token, signal } = options
-  const endAt = performance.now() + deadlineMs
-  const views = await waitUntil(() => convergedViews(nodes, token), options)
-  if (views === undefined) return undefined
-  const poll = async () => (await areReady(nodes, token)) || undefined
-  await waitUntil(poll, { deadlineMs: endAt - performance.now(), signal })
-  return signal?.aborted ? undefined : views
+  return waitUntil(() => convergedViews(nodes, options.token), options)
+}
+
+/**
+ * Waits until all running nodes are ready. Returns false on timeout or abort. The list of nodes is fetched again for
+ * each poll, because a node may stop in the meantime.
+ */
+export async function waitForReadiness(
+  runningNow: () => readonly NodeAddress[],
+  options: ConvergenceOptions,
+): Promise<boolean> {
+  const poll = async () => (await areReady(runningNow(), options.token)) || undefined
+  return (await waitUntil(poll, options)) ?? false
 }
 
 /** Polls the nodes once, and returns whether all of them pass their readiness probe. */

@@ -12,7 +12,7 @@ import { join, resolve } from 'node:path'
 import { RingholdError, type Topology } from '@ringhold/sdk/internal/protocol'
 import { ConsoleServer } from '../console/console-server.ts'
 import { errorCodeOf } from '../exit-code.ts'
-import { waitForConvergence, waitUntil } from '../fleet/convergence.ts'
+import { waitForConvergence, waitForReadiness, waitUntil } from '../fleet/convergence.ts'
 import { tlsFilesOf } from '../fleet/tls.ts'
 import { askForConsole, isSupervised } from './control-client.ts'
 import { ControlServer } from './control-server.ts'
@@ -105,8 +105,8 @@ export class LocalFleet {
   }
 
   /**
-   * Starts the nodes and returns their topologies once they are ready, or undefined if `signal` aborts first. Rejects
-   * with RINGHOLD_NODE_FAILED if a node keeps crashing, and with RINGHOLD_RING_UNSETTLED on timeout.
+   * Starts the nodes and returns their topologies once they agree, or undefined if `signal` aborts first. Rejects with
+   * RINGHOLD_NODE_FAILED if a node keeps crashing, and with RINGHOLD_RING_UNSETTLED on timeout.
    */
   async start(options: { deadlineMs: number; signal: AbortSignal }): Promise<Topology[] | undefined> {
     makeFolder(this.#logDir, 'log directory', '--log-dir')
@@ -122,6 +122,12 @@ export class LocalFleet {
     throw new RingholdError('RINGHOLD_RING_UNSETTLED', {
       detail: `the nodes did not agree on the ring within ${options.deadlineMs / 1000} s; their logs are in ${this.#logDir}`,
     })
+  }
+
+  /** Waits until the running nodes pass their readiness probe. Returns false on timeout or abort. */
+  waitForReadiness(options: { deadlineMs: number; signal: AbortSignal }): Promise<boolean> {
+    const runningNow = () => this.nodes.filter(({ phase }) => phase === 'running')
+    return waitForReadiness(runningNow, { ...options, token: this.#token })
   }
 
   /** Stops all nodes and removes the control socket and fleet.json. */

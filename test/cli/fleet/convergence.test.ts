@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { waitForConvergence } from '#cli/fleet/convergence.js'
+import { waitForConvergence, waitForReadiness } from '#cli/fleet/convergence.js'
 import { patienceMs } from '#support/until.js'
 import { type Test, test } from '#tap'
 import { topologyOf } from './topologies.ts'
@@ -19,23 +19,37 @@ async function fakeNodes(t: Test, isReady: () => boolean) {
   return [{ name: 'a', url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }]
 }
 
-test('the wait for a new fleet goes on until its nodes are ready', async (t) => {
+const patiently = { deadlineMs: patienceMs, token: undefined }
+
+test('the wait for convergence does not depend on readiness, so that it does not delay a restore', async (t) => {
+  let probes = 0
+  const nodes = await fakeNodes(t, () => ++probes > 0)
+  t.match(await waitForConvergence(nodes, patiently), { length: 1 })
+  t.equal(probes, 0)
+})
+
+test('the wait for readiness goes on until the nodes are ready', async (t) => {
   let probes = 0
   const nodes = await fakeNodes(t, () => ++probes >= 3)
-  t.match(await waitForConvergence(nodes, { deadlineMs: patienceMs, token: undefined }), { length: 1 })
+  t.equal(await waitForReadiness(() => nodes, patiently), true)
   t.equal(probes, 3)
 })
 
-test('a fleet that agrees counts as started if it is still not ready at the deadline', async (t) => {
-  const nodes = await fakeNodes(t, () => false)
-  t.match(await waitForConvergence(nodes, { deadlineMs: 0, token: undefined }), { length: 1 })
+test('the wait for readiness leaves out a node that stops meanwhile', async (t) => {
+  let hasStopped = false
+  const nodes = await fakeNodes(t, () => {
+    hasStopped = true
+    return false
+  })
+  t.equal(await waitForReadiness(() => (hasStopped ? [] : nodes), patiently), true)
 })
 
-test('an abort ends the wait for readiness without a result', async (t) => {
+test('the wait for readiness ends at its deadline, and when it is aborted', async (t) => {
   const stop = new AbortController()
   const nodes = await fakeNodes(t, () => {
     stop.abort()
     return false
   })
-  t.equal(await waitForConvergence(nodes, { deadlineMs: patienceMs, token: undefined, signal: stop.signal }), undefined)
+  t.equal(await waitForReadiness(() => nodes, { ...patiently, signal: stop.signal }), false)
+  t.equal(await waitForReadiness(() => nodes, { ...patiently, deadlineMs: 0 }), false)
 })

@@ -53,7 +53,7 @@ test('nodes stop and start on command, and restart automatically after a crash',
   await t.test('start restarts a node, and reports if it is already running', async (t) => {
     t.match(await fleet.call(['start', '2']), {
       code: 0,
-      stdout: /^Started node-2 at http.*; 3 nodes reported it as alive after .* s\.\n$/,
+      stdout: /^Started node-2 at http.*; 3 nodes reported it as alive, and it was ready after .* s\.\n$/,
     })
     t.equal((await fleet.call(['members'])).code, 0)
     t.match(await fleet.call(['start', '2']), { code: 0, stdout: '', stderr: /already running/ })

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { until } from '#support/until.js'
 import { test } from '#tap'
 import { keysIn } from '../backup/backup-fleet.ts'
-import { called, type FleetUnderTest, startFleet, stateFolder } from '../ringhold.ts'
+import { called, FleetUnderTest, fleetPorts, startFleet, stateFolder } from '../ringhold.ts'
 
 async function stop({ up }: FleetUnderTest, signal: NodeJS.Signals): Promise<number | null> {
   up.kill(signal)
@@ -59,6 +59,22 @@ test('up --data saves when every process is signalled, and a signal to one node 
   fleet.up.kill('SIGTERM')
   t.equal(await stop(fleet, 'SIGHUP'), 0)
   t.equal(keysIn(file).length, 200)
+})
+
+test('up --data saves again when it is stopped between the restore and readiness', async (t) => {
+  const file = join(stateFolder(t), 'dev.jsonl.gz')
+  const words = ['--no-console', '--no-resp', '--data', file]
+  const first = await startFleet(t, ['--nodes', '1', ...words])
+  await first.call(['fill', '20'])
+  await stop(first, 'SIGINT')
+
+  const { port, peerPort } = await fleetPorts()
+  const ports = ['--port', `${port}`, '--peer-port', `${peerPort}`]
+  const second = new FleetUnderTest(stateFolder(t), ['--nodes', '3', ...ports, ...words])
+  t.teardown(() => second.end())
+  await second.until('restored')
+  t.equal(await stop(second, 'SIGINT'), 0)
+  t.equal(keysIn(file).length, 20)
 })
 
 test('up --data fails before it starts a node if the file is unusable', async (t) => {
