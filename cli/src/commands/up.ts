@@ -135,14 +135,15 @@ async function superviseFleet(context: Context, options: UpOptions, data: DataFi
     show({ event: 'starting', nodes, fleet: name })
     const inherited = Object.fromEntries(sharedVariables.map((name) => [name, context.env[name]]))
     for (const message of variableWarnings(inherited)) show({ event: 'warning', message })
-    const views = await fleet.start({ deadlineMs: context.convergenceTimeoutMs, signal: stop.signal })
+    const waiting = { deadlineMs: context.convergenceTimeoutMs, signal: stop.signal }
+    const views = await fleet.start(waiting)
     // Nodes that agree already serve. The restore does not wait for readiness, because it skips keys that clients have
     // written by then.
     const hasStarted =
       views && (data === undefined || (await restoreData(data, accessTo(fleet, context), stop.signal, show)))
     if (hasStarted) {
-      const deadlineMs = startedAt + context.convergenceTimeoutMs - performance.now()
-      const isReady = await fleet.waitForReadiness({ deadlineMs, signal: stop.signal })
+      // A stop does not wait for a probe in flight, so that the save begins before a repeated signal kills the nodes.
+      const isReady = await Promise.race([fleet.waitForReadiness(waiting), stop.received()])
       if (!stop.signal.aborted) {
         if (!isReady)
           show({ event: 'warning', message: 'the fleet serves, but some nodes still fail their readiness probe' })
@@ -275,12 +276,12 @@ function membersTable(nodes: readonly NodeRecord[], view: Topology, paint: Paint
     { title: 'PID', align: 'right' },
     { title: 'RING TOKENS', align: 'right' },
   ] as const
-  const rows = nodes.map(({ name, url, peerUrl, pid }) => [
+  const rows = nodes.map(({ name, url, peerUrl, pid, phase }) => [
     name,
-    statusCell(paint, 'alive'),
+    phase === 'running' ? statusCell(paint, 'alive') : phase,
     url,
     peerUrl,
-    String(pid),
+    String(pid ?? ''),
     countText(tokens.get(name) ?? 0),
   ])
   return tableOf(columns, rows)

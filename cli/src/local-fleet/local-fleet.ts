@@ -2,7 +2,7 @@
  * Manages the lifecycle of a local fleet: its supervisor, control socket and state directory.
  *
  *      open      checks the state directory and the ports, and that no other supervisor is running; starts the console
- *      start     opens the control socket, spawns the nodes, and waits until they are ready
+ *      start     opens the control socket, spawns the nodes, and waits until they agree on the ring
  *      close     stops the nodes gracefully, and removes the socket and fleet.json
  *
  * Always call `close` in a `finally` block, or processes and files may be left behind.
@@ -126,7 +126,7 @@ export class LocalFleet {
 
   /** Waits until the running nodes pass their readiness probe. Returns false on timeout or abort. */
   waitForReadiness(options: { deadlineMs: number; signal: AbortSignal }): Promise<boolean> {
-    const runningNow = () => this.nodes.filter(({ phase }) => phase === 'running')
+    const runningNow = () => this.nodes.filter(({ phase }) => phase === 'running' || phase === 'waiting')
     return waitForReadiness(runningNow, { ...options, token: this.#token })
   }
 

@@ -61,7 +61,7 @@ test('up --data saves when every process is signalled, and a signal to one node 
   t.equal(keysIn(file).length, 200)
 })
 
-test('up --data saves again when it is stopped between the restore and readiness', async (t) => {
+test('up --data saves again when it is stopped right after the restore', async (t) => {
   const file = join(stateFolder(t), 'dev.jsonl.gz')
   const words = ['--no-console', '--no-resp', '--data', file]
   const first = await startFleet(t, ['--nodes', '1', ...words])
