@@ -13,6 +13,11 @@ import { type Client, type Figures, type Stage, sum, victim, Workload } from './
 
 /** The nodes stay this close to each other, however far away their clients are. */
 const peerRoundTripMsMax = 3
+/**
+ * When a program starts. It is the same in both builds, however early their fleets converge, because the cost of a fault
+ * depends on the moment in the failure detector's cycle at which it begins.
+ */
+const startAtMs = 1_000
 /** The number of clients whose links a silent gap cuts. It includes those that start during the gap. */
 const clientsMax = 20
 /** A link of limited bandwidth delivers its data in pieces of this size. */
@@ -28,6 +33,8 @@ export async function runSimulated(build: string, row: Row, seed: number): Promi
   const restorers: (() => void)[] = []
   let figures: Figures = {}
   const { oracle } = await simulate({ seed, nodes: 3, copies: row.copies, latencyMs }, async (world) => {
+    if (world.now > startAtMs) throw new Error(`the fleet converged only after ${world.now} ms; raise startAtMs`)
+    await world.time.until(world.time.sleep(startAtMs - world.now))
     // The network between the nodes keeps the first plan, and the clients' connections read this one.
     Object.assign(world, { plan: { ...world.plan, latencyMs: oneWayOf(row.roundTripMs) } })
     const limitBandwidth = (rate: number) => void restorers.unshift(throttle(world, TcpConnection.prototype, rate))
