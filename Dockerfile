@@ -3,7 +3,7 @@
 # The build's output suits every CPU, so it needs no emulation. Two builders do not set BUILDPLATFORM: Docker's classic
 # builder needs a fallback, and Buildah 1.28 rejects `linux`. Buildah reads the ARG as empty here, and ignores the flag.
 ARG FALLBACK_PLATFORM=linux
-FROM --platform=${BUILDPLATFORM:-$FALLBACK_PLATFORM} node:24-bookworm-slim AS build
+FROM --platform=${BUILDPLATFORM:-$FALLBACK_PLATFORM} node:26-bookworm-slim AS build
 WORKDIR /app
 COPY package.json package-lock.json ./
 COPY sdk/package.json sdk/
@@ -13,7 +13,8 @@ COPY cli/package.json cli/
 RUN npm pkg delete devDependencies.@biomejs/biome devDependencies.@seriousme/openapi-schema-validator devDependencies.@types/k6 \
       devDependencies.axe-core devDependencies.fast-check devDependencies.playwright-core devDependencies.tap devDependencies.typescript \
       devDependencies.@tapjs/asserts devDependencies.yaml devDependencies.@jridgewell/trace-mapping \
-      devDependencies.istanbul-lib-coverage devDependencies.istanbul-lib-report devDependencies.istanbul-reports && \
+      devDependencies.istanbul-lib-coverage devDependencies.istanbul-lib-report devDependencies.istanbul-reports \
+      devDependencies.light-my-request && \
     npm ci --no-audit --no-fund --ignore-scripts
 COPY tsconfig.base.json LICENSE ./
 COPY scripts/bundle.js scripts/http-document.js scripts/
@@ -25,7 +26,7 @@ RUN npx tsc -b cli cli/src/console/browser && node scripts/bundle.js && node scr
 # COPY keeps the modes of the checkout, which a strict umask makes unreadable for the user `node`.
 RUN chmod -R a+rX LICENSE cli sdk services
 
-FROM node:24-bookworm-slim
+FROM node:26-bookworm-slim
 LABEL org.opencontainers.image.title="Ringhold node" \
       org.opencontainers.image.description="A node of Ringhold, the distributed in-memory cache for Node.js teams" \
       org.opencontainers.image.licenses="MIT"

@@ -14,15 +14,16 @@ updates:
       compatible:
         update-types: [minor, patch]
     ignore:
-      # Newer versions of these need a newer Node.js than the oldest supported one, or describe its API.
-      - dependency-name: undici
-        update-types: ['version-update:semver-major']
-      - dependency-name: commander
-        update-types: ['version-update:semver-major']
+      # This describes the API of the oldest supported Node.js.
       - dependency-name: '@types/node'
         update-types: ['version-update:semver-major']
-      - dependency-name: light-my-request
-        update-types: ['version-update:semver-major', 'version-update:semver-minor']
+      # These are parts of Fastify, and must stay in the major versions that it uses.
+      - dependency-name: '@fastify/*-compiler'
+        update-types: ['version-update:semver-major']
+      # test/suite/strict-match.ts patches tap's own copy, so change this version together with tap's.
+      - dependency-name: '@tapjs/asserts'
+      # Version 1.18.13 saturates large numbers, so scripts would answer unlike Redis. It also needs metered bulk copies.
+      - dependency-name: wasmoon-lua5.1
 
   - package-ecosystem: github-actions
     directory: /

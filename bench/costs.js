@@ -25,7 +25,7 @@ import { aligned } from './peers/report.js'
 import { thirdLowest } from './peers/statistics.js'
 
 /** Heap bytes differ between versions of V8, so they are checked only on the container image's version of Node.js. */
-const recordedOn = 'v24.'
+const recordedOn = 'v26.'
 /** The recorded counts per call. Lower them when a change saves work. */
 const scenarios = [
   { name: 'set', type: 'set', batch: 1, heapBytes: 2_750, messages: 3 },

@@ -56,7 +56,7 @@ async function bundle() {
     bundle: true,
     platform: 'node',
     format: 'esm',
-    target: 'node20.19',
+    target: 'node26',
     // Only tests use Fastify's `inject`, which needs this package.
     external: ['light-my-request'],
     // Fastify passes its own fast-uri to Ajv, so Ajv's copy in another version would never be used.
@@ -86,7 +86,7 @@ async function bundle() {
 }
 
 /**
- * Replaces each `import` of node:http. Since Node 22, an import evaluates all exports of the module, and its WebSocket
+ * Replaces each `import` of node:http. An import evaluates all exports of the module, and its WebSocket
  * export loads Node's copy of undici.
  */
 function httpWithoutUndici(build) {

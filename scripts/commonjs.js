@@ -35,7 +35,7 @@ async function convert() {
     outbase: dist,
     format: 'cjs',
     platform: 'node',
-    target: 'node20.19',
+    target: 'node26',
     // Jest's default configuration does not support dynamic `import()`.
     supported: { 'dynamic-import': false },
     define: { 'import.meta.dirname': '__dirname' },

@@ -27,7 +27,7 @@ export async function bundleSdk(sdk) {
     packages: 'external',
     platform: 'node',
     format: 'esm',
-    target: 'node20.19',
+    target: 'node26',
     sourcemap: true,
     write: false,
     plugins: [{ name: 'shared-modules', setup: (plugin) => plugin.onResolve({ filter: /^\./ }, locate) }],

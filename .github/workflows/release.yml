@@ -56,7 +56,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - uses: docker/setup-qemu-action@v4
       - uses: docker/setup-buildx-action@v4
       - run: npm ci

@@ -29,7 +29,7 @@ jobs:
       - uses: actions/setup-node@v5
         id: node
         with:
-          node-version: 24
+          node-version: 26
       - uses: actions/setup-python@v6
         with:
           python-version: '3.11'

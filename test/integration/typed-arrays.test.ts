@@ -11,7 +11,7 @@ import { test } from '#tap'
 import { seed } from '../seed.ts'
 import { sharedFleet } from './in-process-fleet.ts'
 
-const kinds: Float32ArrayConstructor[] = typedArrayKinds.flatMap((kind) => Reflect.get(globalThis, kind) ?? [])
+const kinds = typedArrayKinds.map((kind) => globalThis[kind] as Float32ArrayConstructor)
 
 /** Generates views with any bits, at an offset into a larger buffer. A fifth of them are empty. */
 const arrays = fc

@@ -54,4 +54,4 @@ while (!isStopping) {
   await pause(100 * Math.random())
 }
 await cache.close()
-process.disconnect()
+process.disconnect?.()

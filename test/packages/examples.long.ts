@@ -1,20 +1,9 @@
 /** Runs the examples and compares their output with the `→` comments in their source. */
 import { readdir, readFile } from 'node:fs/promises'
-import { isBuiltin } from 'node:module'
 import { join } from 'node:path'
 import { test } from '#tap'
 import { root } from '../lockfiles/projects.ts'
 import { FreshFolder, printedBy } from './fresh-folder.ts'
-
-/** Returns a Node.js binary that runs an example, installing Node.js 24 if the current version lacks a feature. */
-async function nodeFor(file: string, text: string): Promise<string> {
-  const lacksSqlite = text.includes("'node:sqlite'") && !isBuiltin('node:sqlite')
-  if (!lacksSqlite && !file.endsWith('.ts')) return 'node'
-  const { nodeOf } = (await import(new URL('../../../scripts/node-of.js', import.meta.url).href)) as {
-    nodeOf: (major: string) => string
-  }
-  return nodeOf('24')
-}
 
 test('every example prints the output that its comments show', async (t) => {
   const folder = await FreshFolder.with(t, 'examples')
@@ -22,8 +11,7 @@ test('every example prints the output that its comments show', async (t) => {
   t.ok(examples.length > 5, 'the examples were found')
   for (const file of examples) {
     const text = await readFile(join(folder.path, file), 'utf8')
-    const node = await nodeFor(file, text)
-    t.equal(await folder.run([node, '--disable-warning=ExperimentalWarning', file]), printedBy(text), file)
+    t.equal(await folder.run(['node', '--disable-warning=ExperimentalWarning', file]), printedBy(text), file)
   }
   const strict = '--noEmit --strict --skipLibCheck --module nodenext --types node'.split(' ')
   const tsc = [`${root}/node_modules/.bin/tsc`, ...strict, '--typeRoots', `${root}/node_modules/@types`]

@@ -16,7 +16,6 @@ const stepsOf = (...list: string[]): string[] => ci('steps', ...list).stdout.mat
 /** Returns a repository with `.ci/run`, in which each program prints its call, and fails if `FAILS` is part of it. */
 function checkout(t: Test) {
   const stub = `#!/bin/sh
-    [ "$1" = --version ] && exec echo "$VERSION"
     [ "$1 $2" = 'get nodes' ] && exec echo "$HOSTS"
     echo "called: $* SEED=$SEED"
     [ "$1" = ci ] || [ "$1" = run ] || eval "$DURING"
@@ -138,15 +137,18 @@ test('a run with changed code or a changed step is not recorded, and cannot be r
   t.equal(recorded(), 'next passed;')
 })
 
-test("a release takes the simulator's seed from its version, and tests a second version of Node.js", async (t) => {
+test("a release takes the simulator's seed from its version", async (t) => {
   const { run } = checkout(t)
   t.match(run('release simulator').stdout, /--step simulator SEED=10203$/m)
   t.match(run('release simulator', { SEED: '7' }).stdout, /--step simulator SEED=7$/m)
   t.match(run('weekly properties').stdout, /--all --seeded SEED=20\d{4}$/m)
-  t.match(run('release other-node', { VERSION: 'v20.19.0' }).stdout, /test-nodes\.js 24 /)
-  t.match(run('release other-node', { VERSION: 'v24.1.0' }).stdout, /test-nodes\.js 20 /)
 })
 
-test('the newest supported version of Node.js blocks a release', async (t) => {
-  t.ok(stepsOf('release').includes(`node-${testedNodeVersions.at(-1)}`))
+test('the packages, the image and the workflows name the version of Node.js for which the node is tuned', async (t) => {
+  const manifests = ['.', 'sdk', 'cli', 'services/cache-node'].map((folder) => `${folder}/package.json`)
+  const workflows = ['gate', 'release', 'run'].map((name) => `.github/workflows/${name}.yml`)
+  for (const file of [...manifests, ...workflows, 'Dockerfile']) {
+    const named = read(file).match(/(?<="node": ">=|node-version: |^FROM .*node:)\d+/gm)
+    t.strictSame([...new Set(named)], testedNodeVersions, file)
+  }
 })

@@ -1,5 +1,4 @@
 /** Chooses how many processes each shared lane runs at a time. */
-import { existsSync, readFileSync } from 'node:fs'
 import { availableParallelism, totalmem } from 'node:os'
 
 /** Real-time tests mostly wait, so even one core serves two of them. */
@@ -14,9 +13,5 @@ export function jobsFor(cores: number, memoryBytes: number): number {
 }
 
 export function jobsOfThisMachine(): number {
-  // Node.js 20 ignores a container's CPU quota when it counts the cores.
-  const file = '/sys/fs/cgroup/cpu.max'
-  const [quota, period] = existsSync(file) ? readFileSync(file, 'utf8').split(' ') : []
-  const cores = Math.min(availableParallelism(), Number(quota) / Number(period) || Number.POSITIVE_INFINITY)
-  return jobsFor(cores, Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY))
+  return jobsFor(availableParallelism(), Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY))
 }

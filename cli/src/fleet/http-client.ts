@@ -73,7 +73,7 @@ async function loadClient(tls: TlsOptions | undefined): Promise<HttpClient> {
   const connectorOf = await partOf(import('undici/lib/core/connect.js'), (undici) => undici.buildConnector)
   const connector: Connector = (target, callback) => {
     const current = target.protocol === 'https:' ? (tlsNow() ?? tls) : undefined
-    return (connectorOf({ ...current, timeout: 0 }) as Connector)(target, (...result) =>
+    return (connectorOf({ ...current, timeout: 0, allowH2: false }) as Connector)(target, (...result) =>
       result[0] ? callback(withCaProblem(result[0], current), null) : callback(...result),
     )
   }
@@ -81,6 +81,8 @@ async function loadClient(tls: TlsOptions | undefined): Promise<HttpClient> {
   const direct = new DirectAgent({
     connect: (target, callback) => waiting.connect(connector, target, callback),
     headersTimeout: 0,
+    // `WaitingRequests` assumes one request per connection.
+    allowH2: false,
   })
   return async (address, request) => {
     const url = new URL(address)
@@ -141,7 +143,7 @@ async function proxyFor(signal: AbortSignal): Promise<Dispatcher | undefined> {
   if (name !== 'EnvHttpProxyAgent') return global
   // The global instance has its own timeouts, and its sockets ignore the request's signal.
   const connect = { signal, timeout: 0 }
-  const options = { connect, proxyTls: connect, requestTls: connect, pipelining: 0, headersTimeout: 0 }
+  const options = { connect, proxyTls: connect, requestTls: connect, pipelining: 0, headersTimeout: 0, allowH2: false }
   return new (global.constructor as new (options: object) => Dispatcher)(options)
 }
 

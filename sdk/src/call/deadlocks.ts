@@ -3,8 +3,8 @@
  * wait-for graph of tasks, and refuses a wait that would close a cycle.
  *
  * To find the task that is waiting for a call, it looks for the task's name in V8's async stack trace, which follows
- * the chain of promises that await the call. AsyncLocalStorage would be simpler, but on Node 20 and 22 it slows down
- * every promise in the process. It would also blame a loader for a call that it starts but does not wait for.
+ * the chain of promises that await the call. AsyncLocalStorage would be simpler, but it would blame a loader for a call
+ * that it starts but does not wait for.
  *
  * A stack trace costs more than the rest of a load. A wait for a task that the call has just started cannot close a
  * cycle, so it enters the graph only when a task waits for one that was already there.

@@ -95,6 +95,9 @@ async function importUndici(): Promise<Undici | undefined> {
   }
 }
 
+/** Keeps undici from offering HTTP/2 to a proxy. The pool's limit and its aborts assume one request per connection. */
+const http1 = { allowH2: false }
+
 /** Maximum wait for `destroy()`. undici may never resolve it if a connection breaks at the same moment. */
 const destroyMsMax = 500
 
@@ -175,14 +178,14 @@ export class UndiciPool implements HttpPool {
     }
     // Disable undici's coarse response timeouts, because each call has its own exact deadline.
     const timeouts = { headersTimeout: 0, bodyTimeout: 0 }
-    return new undici.Pool(new URL(url).origin, { ...timeouts, connect, connections: this.#connections })
+    return new undici.Pool(new URL(url).origin, { ...timeouts, ...http1, connect, connections: this.#connections })
   }
 
   #connect(undici: Undici, tls: TlsOptions | undefined, ...[target, callback]: Parameters<Connector>): void {
     if (this.#isDestroyed) throw closed
     const { connectTimeoutMs: timeout, lookup } = this.#options
     if (this.#connector === undefined || this.#connector.tls !== tls)
-      this.#connector = { tls, connect: undici.buildConnector({ timeout, ...(lookup && { lookup }), ...tls }) }
+      this.#connector = { tls, connect: undici.buildConnector({ timeout, ...(lookup && { lookup }), ...tls, ...http1 }) }
     const socket = this.#connector.connect(target, (...result) => {
       this.#opening.delete(socket)
       if (result[0]) callback(withCaProblem(result[0], tls), null)

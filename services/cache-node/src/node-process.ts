@@ -48,7 +48,7 @@ export async function runNode(): Promise<CacheNode | undefined> {
         )
       if (!isTestedNodeVersion)
         newLogger(config).warn(
-          `Node.js ${process.version} is untested, so the node leaves V8 and Node.js untuned, and may exceed its memory bound and its limit of open files; use one of the versions ${testedNodeVersions.join(', ')}`,
+          `Node.js ${process.version} is untested, so the node leaves V8 and Node.js untuned, and may exceed its memory bound and its limit of open files; use version ${testedNodeVersions.join(' or ')}`,
         )
       const ignored = serviceVariables(process.env)
       if (ignored.length > 0)

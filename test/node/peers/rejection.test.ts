@@ -5,7 +5,8 @@ import { RingholdError } from '#sdk/protocol/index.js'
 import { ConnectTimeout } from '#sdk/transport/upgrade.js'
 import { test } from '#tap'
 
-const errorWith = (code: string, syscall?: string) => Object.assign(new Error(code), { code, syscall })
+const errorWith = (code: string, syscall?: string) =>
+  Object.assign(new Error(code), { code }, syscall !== undefined && { syscall })
 
 test('a failed connection counts as answered unless it was never opened, or closed without a response', async (t) => {
   const rows: [Error, boolean][] = [

@@ -4,7 +4,7 @@ import { test } from '#tap'
 const path = new URL(import.meta.resolve('#node/runtime/tuning/small-heap.js')).href
 /**
  * A script that keeps enough objects alive for the young generation to grow to its limit, and prints the largest size
- * seen after a collection. It measures only then, because Node 24 lets the young generation grow temporarily while it
+ * seen after a collection. It measures only then, because V8 lets the young generation grow temporarily while it
  * marks the old generation.
  */
 const filling = `
@@ -90,5 +90,5 @@ test('an untested version of Node.js gets no flags', async (t) => {
       console.log((await import('node:vm')).runInNewContext('typeof gc'))`
     return execFileSync(process.execPath, ['--input-type=module', '--eval', script], { env: {}, encoding: 'utf8' })
   }
-  t.strictSame(['24.1.0', '25.0.0', '99.0.0'].map(exposesGc), ['function\n', 'undefined\n', 'undefined\n'])
+  t.strictSame(['26.1.0', '24.1.0', '99.0.0'].map(exposesGc), ['function\n', 'undefined\n', 'undefined\n'])
 })
