@@ -55,7 +55,7 @@ export class RequestLoad {
     const latenciesMs: number[] = []
     const [begunMs, all] = [performance.now(), Math.ceil(perSecond * seconds)]
     const asked: Promise<unknown>[] = []
-    for (let count = 0; count < all; ) {
+    for (let count = 0; count < all;) {
       await pause(tickMs)
       const due = Math.min(all, Math.floor(((performance.now() - begunMs) * perSecond) / 1_000))
       asked.push(Promise.all(Array.from({ length: due - count }, () => this.#request(tally, latenciesMs))))

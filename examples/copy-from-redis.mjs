@@ -236,7 +236,7 @@ for await (const keys of redis.scanBufferStream({ count: 100 })) {
   scanned += keys.length
   await Promise.all(keys.map(copyAndCount))
 }
-for (const left = [...groups]; left.length > 0; ) await Promise.all(left.splice(-100).map(copyAndCountGroup))
+for (const left = [...groups]; left.length > 0;) await Promise.all(left.splice(-100).map(copyAndCountGroup))
 console.log(counts)
 for (const type of Object.keys(unsupported).sort())
   console.log(`left out, unsupported type ${type}: ${unsupported[type]}`)

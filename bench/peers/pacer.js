@@ -9,7 +9,7 @@ const neverNotified = new Int32Array(new SharedArrayBuffer(4))
 
 parentPort.on('message', ({ calls, intervalMs }) => {
   const firstMs = clockMs()
-  for (let due = 0; due < calls; ) {
+  for (let due = 0; due < calls;) {
     Atomics.wait(neverNotified, 0, 0, firstMs + due * intervalMs - clockMs())
     due = Math.min(calls, Math.floor((clockMs() - firstMs) / intervalMs) + 1)
     parentPort.postMessage({ firstMs, due })

@@ -46,7 +46,7 @@ export function roleChange({ bytesMax }: { bytesMax: number }): RoleChangeResult
   const { entries, compactedBytes: before } = store.stats(0)
   store.setCoordinatedTokens((token) => token % isMovedEvery !== 0)
   const slices: number[] = []
-  for (let isMore = true; isMore; ) {
+  for (let isMore = true; isMore;) {
     const begun = process.cpuUsage()
     isMore = store.cleanUp()
     const { user, system } = process.cpuUsage(begun)

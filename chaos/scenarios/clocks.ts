@@ -60,7 +60,7 @@ async function watchExpiry(stage: Stage, urls: readonly string[]): Promise<void>
   const dueMs = since + ttlMs - errorMs
   let early = 0
   let reads = 0
-  for (let isInTime = true; isInTime; ) {
+  for (let isInTime = true; isInTime;) {
     const missing = (await cache.getMany(keys)).filter((value) => value === undefined).length
     isInTime = performance.now() < dueMs
     if (isInTime) [early, reads] = [Math.max(early, missing), reads + 1]

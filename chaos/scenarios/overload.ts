@@ -179,7 +179,7 @@ async function play(stage: Stage, plan: Plan): Promise<void> {
 
 /** Sends requests until the nodes run compiled code. The capacity of cold nodes is several times lower. */
 async function warmUp(load: RequestLoad, { concurrency, warmUpRequests }: Plan): Promise<void> {
-  for (let served = 0; served < warmUpRequests; )
+  for (let served = 0; served < warmUpRequests;)
     served += await until(async () => (await load.saturate(concurrency, 1)).served, 'the nodes serve requests')
 }
 
@@ -211,7 +211,7 @@ async function calibrate(load: RequestLoad, limit: CpuLimit, plan: Plan & typeof
  */
 async function offerWhileRecovering(load: RequestLoad, perSecond: number, clock: QuotaClock) {
   const tallies: Promise<RequestCounts>[] = []
-  for (const elapsedMs = stopwatch(clock); elapsedMs() < normalAfterMs; )
+  for (const elapsedMs = stopwatch(clock); elapsedMs() < normalAfterMs;)
     tallies.push((await load.offer(perSecond, 0.25)).tally)
   return tallies
 }

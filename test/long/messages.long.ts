@@ -354,7 +354,7 @@ async function run(t: Test, seed: number): Promise<void> {
     return model.losses(first, isStrict)
   }
 
-  for (const left = [...episodes]; left.length > 0 && t.passing(); ) {
+  for (const left = [...episodes]; left.length > 0 && t.passing();) {
     const [{ name, isLossless = false, run }] = left.splice(random(left.length), 1) as [Episode]
     const app = apps[random(3)] as App
     const node = nodes.processes.findIndex(({ url }) => url === app.client.stats().pubsub.url)

@@ -144,7 +144,7 @@ test('a full fleet keeps its hit ratio while it is resized beside a temporary no
     }
   })
   const passWindows = async (count: number): Promise<void> => {
-    for (const end = hitPercents.length + count; hitPercents.length < end; ) {
+    for (const end = hitPercents.length + count; hitPercents.length < end;) {
       const { length } = hitPercents
       await until(() => hitPercents.length > length, 'another window of reads has passed', { everyMs: 100 })
     }

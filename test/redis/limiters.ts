@@ -60,7 +60,7 @@ export async function checkLimits(
     let users = 0
     for (; isDisturbed; users++) {
       const counts = { passed: 0, limited: 0, failed: 0 }
-      for (let node = at; counts.limited === 0 && counts.passed <= limit && counts.failed < 1_000; ) {
+      for (let node = at; counts.limited === 0 && counts.passed <= limit && counts.failed < 1_000;) {
         const outcome = await limiter(`${at}-${users}`, node)
         counts[outcome]++
         if (outcome === 'failed') node++

@@ -73,7 +73,7 @@ async function exchange(client: RedisClient, commands: readonly Command[]) {
   // Redis 7.0 sends a client's own message before the reply of its PUBLISH, and later versions send it afterwards.
   const rest = text.replace(message, '')
   const replies: Reply[] = []
-  for (let at = 0; at < rest.length; ) {
+  for (let at = 0; at < rest.length;) {
     const parsed = parse(rest, at)
     if (typeof parsed === 'number') throw new Error(`incomplete reply: ${JSON.stringify(rest.slice(at))}`)
     replies.push(parsed.reply)

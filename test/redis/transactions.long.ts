@@ -169,7 +169,7 @@ test('a transaction that reads an expiring key finds it in all of its commands o
   const reads = times(20, (at): Command => [at % 2 === 0 ? 'EXISTS' : 'STRLEN', 'brief'])
   await checkOutcomes(t, [':0', ':1'], async (clients, outcomes) => {
     const readUntilExpired = async (client: Connection): Promise<void> => {
-      for (let isFound = true; isFound; ) {
+      for (let isFound = true; isFound;) {
         const results = await exec(client, reads)
         outcomes.add([...new Set(results)].join())
         isFound = results.at(-1) === ':1'

@@ -38,7 +38,7 @@ export async function isFree(port: number): Promise<boolean> {
 }
 
 async function take(count: number): Promise<number[]> {
-  for (let tried = 0; tried < blocks; ) {
+  for (let tried = 0; tried < blocks;) {
     if (next + count > end) {
       await claimBlock()
       tried++

@@ -147,7 +147,7 @@ export class BackupReader {
   }
 
   async *#chunks(): AsyncGenerator<Buffer> {
-    for (this.#position = 0; ; ) {
+    for (this.#position = 0; ;) {
       const { buffer, bytesRead } = await this.#file.read(Buffer.allocUnsafe(chunkBytes), 0, chunkBytes, this.#position)
       if (bytesRead === 0) return
       this.#position += bytesRead

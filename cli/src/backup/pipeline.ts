@@ -58,7 +58,7 @@ export class Pipeline {
 
   async #retry<T>(call: () => Promise<T>, firstError: unknown): Promise<T> {
     const endAt = performance.now() + this.#retryMs
-    for (let error = firstError; ; ) {
+    for (let error = firstError; ;) {
       if (!(error instanceof RingholdError && error.retryable) || this.#failure) throw error
       const delayMs = Math.max(error.facts.retryAfterMs ?? 0, retryDelayMs) * (1 + Math.random())
       if (performance.now() + delayMs > endAt) throw error

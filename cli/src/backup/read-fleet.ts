@@ -92,7 +92,7 @@ class FleetReader<Entry extends Value> {
     let fleet = await this.#watch.settled(this.#options.retryMs)
     const { tokens, copies, members } = fleet.topology
     this.#options.onStart({ fleet: fleet.topology.fleet, entries: entriesIn(fleet, this.#options.caches) })
-    for (let start = 0; start < tokens; ) {
+    for (let start = 0; start < tokens;) {
       const end = Math.min(tokens, start + Math.ceil((tokens * rangeKeys) / (entriesIn(fleet) + 1)))
       fleet = await this.#readRange(fleet, { start, end })
       start = end
@@ -118,7 +118,7 @@ class FleetReader<Entry extends Value> {
     this.#found = new Set()
     const now = (): number => performance.now() - this.#watch.leaveWaitMs
     let progressAt = now()
-    for (let before = first; ; ) {
+    for (let before = first; ;) {
       const found = this.#found.size
       const ringChanges = this.#ringChanges
       const failure = await this.#tryRange(before, range)

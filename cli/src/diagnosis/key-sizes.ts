@@ -166,7 +166,7 @@ async function fetchPage(
     biggest: String(biggest),
     tokens: Buffer.from(tokens.bits).toString('base64url'),
   })
-  for (const endsAt = performance.now() + options.timeoutMs; ; ) {
+  for (const endsAt = performance.now() + options.timeoutMs; ;) {
     try {
       return await fetchJson<KeySizesPage>(target, `/v1/key-sizes?${query}`, options)
     } catch (error) {

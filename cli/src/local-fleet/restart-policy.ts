@@ -25,8 +25,7 @@ export const defaultRestartOptions: RestartOptions = {
 }
 
 export type RestartDecision =
-  | { readonly type: 'restart'; readonly delayMs: number }
-  | { readonly type: 'give-up'; readonly reason: string }
+  { readonly type: 'restart'; readonly delayMs: number } | { readonly type: 'give-up'; readonly reason: string }
 
 /** The exit code of a node whose configuration is invalid. */
 const exitBadConfig = 2

@@ -110,7 +110,7 @@ export class Servers {
     const isComplete = (): boolean => surplus() <= Math.max(patterns, this.#observers ?? 0)
     if (!isComplete() && this.areKnown) await this.#host.announce(true)
     // Once the servers are known, an extra receiver is usually an observer, and a long wait would fail acknowledgements.
-    for (const endMs = now() + (this.areKnown ? reconnectMs : discoveryMsMax); !isComplete() && now() < endMs; )
+    for (const endMs = now() + (this.areKnown ? reconnectMs : discoveryMsMax); !isComplete() && now() < endMs;)
       await this.#arrivals.wait(endMs - now())
     this.#observers = isCertain ? surplus() : Math.max(surplus(), patterns)
   }

@@ -73,7 +73,7 @@ export class Caller {
     const { context, settings } = this.#request
     const { loads } = context
     try {
-      for (let unresolved = keys; ; ) {
+      for (let unresolved = keys; ;) {
         const mayBeNested = Task.isAnyRunning
         const waits = this.#join(unresolved)
         const { signal } = settings.call

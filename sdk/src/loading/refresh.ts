@@ -40,7 +40,7 @@ export async function refresh<T>(
   const caller = new Caller({ context, settings, load, isBatch: false }, nextTime(), jobOf(context))
   const untilMs = engine.runtime.now() + settings.loadTimeoutMs
   let loaded: Reloaded | undefined
-  for (let tries = 0; !loaded?.isStored; ) {
+  for (let tries = 0; !loaded?.isStored;) {
     const reader = loads.enter(command)
     try {
       const found = await engine.calls.step(command, { ...settings.call, failOpen }, versionDecoder)

@@ -13,9 +13,7 @@ export const readIfChanged: unique symbol = Symbol.for('ringhold.readIfChanged')
 
 /** The result is undefined on a miss. A value has no `origin` if no node could confirm it later, as behind a proxy. */
 export type ConditionalRead =
-  | { readonly bytes: Uint8Array; readonly origin?: ValueOrigin | undefined }
-  | 'unchanged'
-  | undefined
+  { readonly bytes: Uint8Array; readonly origin?: ValueOrigin | undefined } | 'unchanged' | undefined
 
 export const conditionalDecoder: ResultDecoder<GetCommand, ConditionalRead> = {
   read(outcome) {

@@ -101,7 +101,7 @@ export class FrameReader {
   ahead(visit: (type: number, body: number, end: number) => boolean): void {
     if (this.#partial !== undefined) return
     const { length } = this.chunk
-    for (let at = this.#chunkAt; at + headBytes <= length; ) {
+    for (let at = this.#chunkAt; at + headBytes <= length;) {
       const end = at + lengthBytes + u32At(this.chunk, at)
       if (end < at + headBytes || end > length || !visit(this.chunk[at + 8] as number, at + headBytes, end)) return
       at = end

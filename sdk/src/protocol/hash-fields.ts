@@ -18,7 +18,7 @@ export function readHashFields(hash: Uint8Array): HashFields | undefined {
   if (count === undefined) return undefined
   const bytes = bufferOf(hash)
   const fields = new Map<string, string | Uint8Array>()
-  for (let at = 0; at < hash.length; ) {
+  for (let at = 0; at < hash.length;) {
     const nameEnd = hashItemEnd(hash, at)
     const name = nameOf(bytes, at + hashItemHeadBytes, nameEnd)
     const from = nameEnd + hashItemHeadBytes

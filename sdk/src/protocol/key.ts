@@ -85,7 +85,7 @@ export function isWellFormed(text: string): boolean {
  * nothing above U+10FFFF.
  */
 export function isUtf8(bytes: Uint8Array, from = 0, to: number = bytes.length): boolean {
-  for (let at = from; at < to; ) {
+  for (let at = from; at < to;) {
     const first = bytes[at] as number
     if (first < 0x80) {
       at++

@@ -22,7 +22,7 @@ export function readMembers(type: CollectionType, value: Uint8Array): Members | 
   const stored = bufferOf(value)
   const scores = new Map<string, number>()
   let previous: Member | undefined
-  for (let at = 0; at < stored.length; ) {
+  for (let at = 0; at < stored.length;) {
     const from = at + hashItemHeadBytes
     const to = hashItemEnd(stored, at)
     const member = { bytes: stored.subarray(from, to), score: type.name === 'set' ? 0 : stored.readDoubleLE(to) }

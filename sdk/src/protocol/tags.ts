@@ -55,7 +55,7 @@ export function encodeTag(tag: unknown): Uint8Array {
  */
 export function tagsIn(packed: Uint8Array): Uint8Array[] {
   const tags: Uint8Array[] = []
-  for (let at = 0; at < packed.length; ) {
+  for (let at = 0; at < packed.length;) {
     const from = at + lengthBytes
     at = from + ((packed[at] as number) | ((packed[at + 1] as number) << 8))
     const tag = packed.subarray(from, at)

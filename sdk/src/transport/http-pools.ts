@@ -185,7 +185,10 @@ export class UndiciPool implements HttpPool {
     if (this.#isDestroyed) throw closed
     const { connectTimeoutMs: timeout, lookup } = this.#options
     if (this.#connector === undefined || this.#connector.tls !== tls)
-      this.#connector = { tls, connect: undici.buildConnector({ timeout, ...(lookup && { lookup }), ...tls, ...http1 }) }
+      this.#connector = {
+        tls,
+        connect: undici.buildConnector({ timeout, ...(lookup && { lookup }), ...tls, ...http1 }),
+      }
     const socket = this.#connector.connect(target, (...result) => {
       this.#opening.delete(socket)
       if (result[0]) callback(withCaProblem(result[0], tls), null)

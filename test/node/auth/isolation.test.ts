@@ -114,7 +114,7 @@ const keySizes: Row = async (visit) => {
   const found = []
   for (const query of ['', 'cache=:cache', 'prefix=secret']) {
     const wanted = Buffer.alloc(2_048, 0xff)
-    for (let hasMore = true; hasMore; ) {
+    for (let hasMore = true; hasMore;) {
       const reply = await request(
         visit,
         `GET /v1/key-sizes?${query}&biggest=1000&tokens=${wanted.toString('base64url')}`,

@@ -271,7 +271,7 @@ function interleave(seed: number): string | { readonly hasWaited: boolean; reado
   const clients = Array.from({ length: 2 + below(14) }, () => new Modelled(input, output, below))
   const connectionBytesMax = 3 * requestsMax * valueBytesMax
   let hasWaited = false
-  for (let idleMs = 0; idleMs <= 2 * stalledMs; ) {
+  for (let idleMs = 0; idleMs <= 2 * stalledMs;) {
     const first = below(clients.length)
     const prefersReading = below(2) === 0
     const hasMoved = clients.some((_, at) => clients[(first + at) % clients.length]?.step(prefersReading))

@@ -243,7 +243,7 @@ export class Peers {
 
   /** Advances virtual time until the condition holds. Returns false if it does not hold within `msMax`. */
   runUntil(condition: () => boolean, msMax: number): boolean {
-    for (const end = this.now + msMax; this.now < end; ) {
+    for (const end = this.now + msMax; this.now < end;) {
       if (condition()) return true
       this.run(tickMs)
     }

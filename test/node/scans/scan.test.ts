@@ -176,7 +176,7 @@ test('a scan for a clear also returns the keys that only a replica or a leaving 
   net.run(200)
   for (const keysMax of [1, 7, 1_000]) {
     const keys: string[] = []
-    for (let next: ScanPosition | undefined = { token: 0, after: undefined }; next !== undefined; ) {
+    for (let next: ScanPosition | undefined = { token: 0, after: undefined }; next !== undefined;) {
       const page = pageAt(net, 'b', next, { isClearing: true, keysMax }) as ScanPage
       keys.push(...page.keys.map((key) => Buffer.from(key).toString()))
       next = page.next

@@ -134,7 +134,7 @@ test('the local listings of all nodes together have each key once, whatever the 
   const listed = async (query: string, first = '0') => {
     const found: string[] = []
     for (const node of nodes) {
-      for (let cursor: string | undefined = first; cursor !== undefined; ) {
+      for (let cursor: string | undefined = first; cursor !== undefined;) {
         const reply = await fetch(`${node.clientUrl}/v1/keys?${query}&cursor=${cursor}`)
         const page = (await reply.json()) as { caches: { cache: string; keys: string[] }[]; cursor?: string }
         found.push(...page.caches.flatMap(({ cache, keys }) => keys.map((key) => `${cache} ${key}`)))

@@ -40,7 +40,7 @@ async function send(t: Test, node: CacheNode, write: (writer: FrameWriter) => vo
   const replies: string[] = []
   const reader = new FrameReader({ frameBytesMax: 10_000, fault: 'RINGHOLD_BAD_REPLY' })
   const receive = (chunk: Buffer) => {
-    for (reader.feed(chunk); reader.next(); ) {
+    for (reader.feed(chunk); reader.next();) {
       const isError = reader.type === frameTypes.error
       const isDone = reader.type === channelFrameTypes.done
       replies.push(

@@ -120,7 +120,7 @@ test('workers that keep calling do not starve those that wait', async (t) => {
   let waiting = 100
   const work = async () => {
     await sets(1)
-    for (waiting--; waiting > 0 && time.nowMs < 3_000; ) await sets(1)
+    for (waiting--; waiting > 0 && time.nowMs < 3_000;) await sets(1)
   }
   await time.until(Promise.all(range(waiting, work)))
   t.ok(time.nowMs < 3_000)

@@ -91,7 +91,7 @@ test('after an event-loop stall, pending messages are handled before deadlines f
   port1.on('message', () => order.push('message'))
   const deadline = met(deadlines, 20).then(() => order.push('deadline'))
   port2.postMessage('arrived')
-  for (const end = now() + 100; now() < end; );
+  for (const end = now() + 100; now() < end;);
   await deadline
   port1.close()
   t.strictSame(order, ['message', 'deadline'])

@@ -38,7 +38,7 @@ async function findPlan(bug: PlantedBug | undefined): Promise<string | undefined
   if (stored) return `${stored.breach}\nChange \`caughtBy\` in bugs.ts to ${JSON.stringify(names[stored.index])}.`
   const first = former.limits === undefined ? 1 : (former.sizes === undefined ? tinyFrom : unequalFrom) + 1
   const generated = Array.from({ length: seedsMax }, (_, index) => planOf(first + index))
-  for (let plans = [...variationsOf(former, variationsMax), ...generated]; ; ) {
+  for (let plans = [...variationsOf(former, variationsMax), ...generated]; ;) {
     const caught = await firstCatch(bug, plans)
     if (caught === undefined) return undefined
     const plan = plans[caught.index] as Plan

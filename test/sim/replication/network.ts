@@ -32,9 +32,7 @@ export interface Server extends End {
 }
 
 export type Sent<Reply> =
-  | { readonly type: 'reply'; readonly reply: Reply }
-  | { readonly type: 'refused' }
-  | { readonly type: 'failed' }
+  { readonly type: 'reply'; readonly reply: Reply } | { readonly type: 'refused' } | { readonly type: 'failed' }
 
 export interface Exchange<Reply> {
   readonly from: End

@@ -16,7 +16,7 @@ export function shrink(failing: Plan, fails: (plan: Plan) => boolean): Plan {
     smallest = plan
     return true
   }
-  for (let index = 0; index < smallest.faults.length; ) {
+  for (let index = 0; index < smallest.faults.length;) {
     if (!attempt({ ...smallest, faults: smallest.faults.filter((_, other) => other !== index) })) index++
   }
   // The workloads need one client that does not speak the Redis protocol.

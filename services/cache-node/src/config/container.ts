@@ -34,7 +34,7 @@ export function withParentLimits(limitBytes: number | undefined, read = textOrNo
   const v1 = /^\d+:(?:.*,)?memory(?:,.*)?:(\/.*)/m.exec(cgroups)?.[1]
   const [root, file] = v1 === undefined ? ['', 'memory.max'] : ['/memory', 'memory.limit_in_bytes']
   let lowest = limitBytes ?? Number.POSITIVE_INFINITY
-  for (let path = v1 ?? /^0::(\/.*)/m.exec(cgroups)?.[1] ?? '/'; path !== '/'; ) {
+  for (let path = v1 ?? /^0::(\/.*)/m.exec(cgroups)?.[1] ?? '/'; path !== '/';) {
     path = posix.dirname(path)
     lowest = Math.min(lowest, Number(read(posix.join('/sys/fs/cgroup', root, path, file))) || lowest)
   }

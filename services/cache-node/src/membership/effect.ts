@@ -68,9 +68,7 @@ export type MembershipEffect =
  * 'failed' covers all other errors, including aborts.
  */
 export type ExchangeResult =
-  | { readonly type: 'reply'; readonly message: PeerMessage }
-  | { readonly type: 'refused' }
-  | ExchangeFailure
+  { readonly type: 'reply'; readonly message: PeerMessage } | { readonly type: 'refused' } | ExchangeFailure
 
 export interface ExchangeFailure {
   readonly type: 'failed'

@@ -27,8 +27,7 @@ export interface MergeOptions {
 
 /** The result of merging a member record: it was newer than the stored one, equal to it, older, or rejected. */
 export type MergeResult =
-  | { readonly type: 'newer'; readonly before: Member | undefined }
-  | { readonly type: 'known' | 'older' | 'unwanted' }
+  { readonly type: 'newer'; readonly before: Member | undefined } | { readonly type: 'known' | 'older' | 'unwanted' }
 
 export class MemberList {
   readonly #options: MemberListOptions

@@ -18,8 +18,7 @@ import { pushPullIntervalMs, spreadMs } from './settings.ts'
 
 /** The result of a push/pull: the peer's record on success, or the outcome of the request that failed. */
 export type PushPullResult =
-  | { readonly type: 'done'; readonly peer: Member }
-  | { readonly type: 'failed'; readonly outcome: ExchangeOutcome }
+  { readonly type: 'done'; readonly peer: Member } | { readonly type: 'failed'; readonly outcome: ExchangeOutcome }
 
 export class PushPull {
   readonly #core: MembershipCore

@@ -71,8 +71,7 @@ export class EventLog {
 
 /** The state of a prolonged activity, such as rebalancing, which is reported once at its start and once at its end. */
 export type BurstState =
-  | { readonly state: 'begun' }
-  | { readonly state: 'done'; readonly entries: number; readonly ms: number }
+  { readonly state: 'begun' } | { readonly state: 'done'; readonly entries: number; readonly ms: number }
 
 /** A change to the fleet or to the cached entries, as observed by one node. */
 export type NodeEvent =

@@ -138,7 +138,7 @@ export class MacVerifier {
   verify(chunk: Uint8Array): Uint8Array[] {
     const isLarge = chunk.length >= largeRead
     const whole: Uint8Array[] = []
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const end = isLarge || this.#partial !== undefined ? undefined : this.#endOf(chunk, at)
       if (end !== undefined && end <= chunk.length) {
         whole.push(this.#verifySegment(chunk, at, end))

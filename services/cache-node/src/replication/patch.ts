@@ -101,7 +101,7 @@ export class Pieces {
   next(): boolean {
     const steps = this.#steps
     this.at += this.length
-    for (this.length = 0; this.length === 0; ) {
+    for (this.length = 0; this.length === 0;) {
       if (this.#stepAt >= steps.length) return false
       this.isKept = !this.isKept
       this.from = this.isKept ? u32At(steps, this.#stepAt) : this.#stepAt + stepHeadBytes
@@ -130,7 +130,7 @@ export class PatchWriter {
   /** Appends a range of the value that is being edited. The ranges must ascend. */
   keep(from: number, to: number): void {
     const pieces = this.#pieces
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       while (at >= pieces.at + pieces.length) assert(pieces.next(), 'a patch keeps only bytes that its base has')
       assert(at >= pieces.at, 'the ranges that a patch keeps ascend')
       const bytes = Math.min(to, pieces.at + pieces.length) - at
@@ -149,7 +149,7 @@ export class PatchWriter {
 
   /** Appends the result of a patch whose base is the value that is being edited. */
   add(steps: Uint8Array): void {
-    for (const pieces = new Pieces(steps); pieces.next(); ) {
+    for (const pieces = new Pieces(steps); pieces.next();) {
       const { isKept, from, length } = pieces
       if (isKept) this.keep(from, from + length)
       else this.insert(length).raw(steps.subarray(from, from + length))
@@ -217,7 +217,7 @@ export function patchedLength(steps: Uint8Array, baseLength: number): number | u
 export function applySteps(steps: Uint8Array, base: Uint8Array, target: Uint8Array): void {
   // Ranges that move towards the end must move last to first, so that none overwrites another.
   const later: [at: number, from: number, to: number][] = []
-  for (const pieces = new Pieces(steps); pieces.next(); ) {
+  for (const pieces = new Pieces(steps); pieces.next();) {
     const { isKept, from, length, at } = pieces
     if (!isKept) continue
     if (target !== base) copyBytes(base, from, from + length, target, at)
@@ -225,14 +225,14 @@ export function applySteps(steps: Uint8Array, base: Uint8Array, target: Uint8Arr
     else if (at > from) later.push([at, from, from + length])
   }
   for (const move of later.reverse()) target.copyWithin(...move)
-  for (const pieces = new Pieces(steps); pieces.next(); )
+  for (const pieces = new Pieces(steps); pieces.next();)
     if (!pieces.isKept) copyBytes(steps, pieces.from, pieces.from + pieces.length, target, pieces.at)
 }
 
 /** Returns the start and the end of each range in which a patched value may differ from its base at the same offset. */
 export function changedRanges(steps: Uint8Array): number[] {
   const ranges: number[] = []
-  for (const pieces = new Pieces(steps); pieces.next(); ) {
+  for (const pieces = new Pieces(steps); pieces.next();) {
     const { isKept, from, length, at } = pieces
     if (!isKept || from !== at) ranges.push(at, at + length)
   }

@@ -63,7 +63,7 @@ export class Glob {
     /** The backtracking point: the pattern index after the last `*`, and the key offset where its match ends. */
     let afterRun = -1
     let runEnd = 0
-    for (let at = 0; at < key.length; ) {
+    for (let at = 0; at < key.length;) {
       if (++this.steps > stepsMax) return false
       const element = elements[next++]
       const byte = key[at] as number

@@ -29,6 +29,6 @@ export function cleanUp(engine: StoreEngine): boolean {
 }
 
 function sweepInvalidated({ invalidations, now }: StoreEngine): void {
-  for (let entries = 0; entries < sweptEntriesPerSlice && invalidations.hasWork(now); )
+  for (let entries = 0; entries < sweptEntriesPerSlice && invalidations.hasWork(now);)
     entries += invalidations.step(now)
 }

@@ -29,7 +29,7 @@ export class KeyHash {
     let word = 0
     let at = from
     let left = 3
-    for (let stage = 0; ; ) {
+    for (let stage = 0; ;) {
       if (at < whole) {
         word =
           (bytes[at] as number) |

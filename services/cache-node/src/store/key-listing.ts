@@ -75,7 +75,7 @@ function eachSelected(
     if (after === undefined || compareBytes(listedKeyAt(store, selection, address), after) > 0)
       visit(positions[token % tokensPerTable] as number, address)
   }
-  for (let at = 0; at < tokens.length; ) {
+  for (let at = 0; at < tokens.length;) {
     const table = tableOf(tokens[at] as number)
     let selected = 0
     for (; at < tokens.length && tableOf(tokens[at] as number) === table; at++) {

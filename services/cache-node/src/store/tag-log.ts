@@ -175,7 +175,7 @@ export function tagHashes(packed: Uint8Array): number[] {
 
 /** Returns whether the hash of any of the packed tags passes a test. The tags must have been validated. */
 export function someTagHash(packed: Uint8Array, test: (hash: number) => boolean): boolean {
-  for (let to = 0; to < packed.length; ) {
+  for (let to = 0; to < packed.length;) {
     const from = to + lengthBytes
     to = Math.min(packed.length, from + ((packed[to] as number) | ((packed[to + 1] as number) << 8)))
     if (test(tagHash(packed.subarray(from, to)))) return true

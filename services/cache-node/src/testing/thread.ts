@@ -64,7 +64,7 @@ function hasConverged(names: readonly string[]): boolean {
 
 async function drain(): Promise<readonly string[]> {
   const isBusy = ({ writes, waiting } = node.engine.borrowed) => writes !== 0 || waiting !== 0
-  for (const endMs = performance.now() + drainMs; isBusy() && performance.now() < endMs; ) await pause(1)
+  for (const endMs = performance.now() + drainMs; isBusy() && performance.now() < endMs;) await pause(1)
   return node.fleetIds
 }
 
@@ -73,7 +73,7 @@ function advance(ms: number, lockHolders: readonly string[]): void {
   store.age(ms, lockHolders, clock.now())
   advancedMs += ms
   // The jump looks like a pause of the machine. The clock notices it within a millisecond, and gossip must not see it.
-  for (const endMs = clock.now() + 2; clock.now() < endMs; );
+  for (const endMs = clock.now() + 2; clock.now() < endMs;);
   clock.takeSuspectedPause()
 }
 

@@ -148,7 +148,7 @@ test('no message exceeds 16 KiB, regardless of the number of members and the cha
     const builder = new MessageBuilder(core)
     const names = members.map(({ name }) => name)
     const messages = [builder.gossip('', names.slice(0, leads)), builder.gossip('')]
-    for (let after: string | undefined = ''; after !== undefined; ) {
+    for (let after: string | undefined = ''; after !== undefined;) {
       const { message, next } = builder.page(after, names[0])
       messages.push(message)
       if (next !== undefined && next <= after) return false

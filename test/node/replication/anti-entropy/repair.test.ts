@@ -272,7 +272,7 @@ test('a token is confirmed with little traffic even if constant writes keep its 
   }
   t.ok(confirmed, 'the token does not stay under-replicated')
   const before = peers.sent.length
-  for (const end = peers.now + 60_000; peers.now < end; ) write()
+  for (const end = peers.now + 60_000; peers.now < end;) write()
   t.ok(listsSince(peers, before) <= 6 * 8, `${listsSince(peers, before)} lists in a minute`)
 })
 
@@ -297,7 +297,7 @@ test('entries that expire at slightly different times on each owner cause little
     peers.put('b', key, { version: 1, ttlMs: 9_000 + index * 10 + ((index * 37) % 500) - 250 })
   }
   const expired = new Set<string>()
-  for (const end = peers.now + 15_000; peers.now < end; ) {
+  for (const end = peers.now + 15_000; peers.now < end;) {
     peers.run(100)
     for (const { name, store } of peers.nodes.values()) {
       store.sweep(peers.now, 1_000)

@@ -67,7 +67,7 @@ test('repair does not send entries back and forth when the memory of every node 
   let version = 0
   let bytesWritten = 0
   const load = (ms: number): void => {
-    for (const end = peers.now + ms; peers.now < end; ) {
+    for (const end = peers.now + ms; peers.now < end;) {
       for (let count = 0; count < 2; count++) {
         version++
         write(peers, `key-${(version * 7) % 6_000}`, version)

@@ -16,7 +16,7 @@ function parsed(input: string, sizes: readonly number[] = [65_536], isAuthentica
   const requests: Request[] = []
   const problems: string[] = []
   try {
-    for (let at = 0, chunks = 0; at < bytes.length; ) {
+    for (let at = 0, chunks = 0; at < bytes.length;) {
       const from = at
       at += sizes[chunks++ % sizes.length] as number
       parser.feed(bytes.subarray(from, at))

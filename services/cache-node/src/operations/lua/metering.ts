@@ -115,7 +115,7 @@ function update(global: number, operator: number, operand: number[]): number[] {
 
 function sectionsOf(module: Uint8Array): Map<number, Section> {
   const parts = new Map<number, Section>()
-  for (const reader = new WasmReader(module.subarray(moduleHeader.length)); !reader.isDone; ) {
+  for (const reader = new WasmReader(module.subarray(moduleHeader.length)); !reader.isDone;) {
     const id = reader.number()
     const content = reader.sized()
     parts.set(id, { count: content.number(), items: content.bytes.subarray(content.at) })

@@ -143,7 +143,7 @@ export class ReplyReader {
   #collection(kind: 'map' | 'set', table: number, depth: number): Reply {
     const stack = this.#stack
     const elements: Reply[] = []
-    for (stack.pushNil(); stack.next(table); ) {
+    for (stack.pushNil(); stack.next(table);) {
       stack.pushCopy(-2)
       elements.push(this.pop(depth))
       if (kind === 'map') elements.push(this.pop(depth))

@@ -64,7 +64,7 @@ export class ElementIndex implements ValueIndex {
     const parseUpTo = (end: number): void => {
       if (at < end) [count, at] = this.#parse(value, count, at, end)
     }
-    for (const pieces = new Pieces(steps); pieces.next(); ) {
+    for (const pieces = new Pieces(steps); pieces.next();) {
       if (!pieces.isKept) continue
       parseUpTo(pieces.at)
       const shift = pieces.at - pieces.from

@@ -54,7 +54,7 @@ export function merged({ name }: Command, first: Uint8Array, next: Uint8Array): 
   const kept = keptBy[name] as Kept
   const writer = new FrameWriter(first.length + (kept.next ? next.length : 0))
   let count = 0
-  for (let [at, nextAt] = [0, 0]; at < first.length || nextAt < next.length; ) {
+  for (let [at, nextAt] = [0, 0]; at < first.length || nextAt < next.length;) {
     const end = at < first.length ? hashItemEnd(first, at) : at
     const nextEnd = nextAt < next.length ? hashItemEnd(next, nextAt) : nextAt
     const hasBoth = end > at && nextEnd > nextAt

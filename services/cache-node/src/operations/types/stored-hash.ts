@@ -18,7 +18,7 @@ export class StoredHash extends StoredCollection {
   each(visit: (nameFrom: number, nameTo: number, valueFrom: number, valueTo: number) => void): void {
     const { bytes } = this
     const names = new NameSet(bytes, this.size, this.key.keyHash)
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const from = at + headBytes
       const to = hashItemEnd(bytes, at)
       at = hashItemEnd(bytes, to)

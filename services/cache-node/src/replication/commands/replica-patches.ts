@@ -70,7 +70,7 @@ export class ReplicaPatches {
   /** Fills in either the pieces of the new value that keep their bytes and their offset, or all others. */
   #copyPieces(location: KeyView, steps: Uint8Array, value: Uint8Array, which: 'changed' | 'unchanged'): void {
     const { store, now } = this.#options.context
-    for (const pieces = new Pieces(steps); pieces.next(); ) {
+    for (const pieces = new Pieces(steps); pieces.next();) {
       const { isKept, from, length, at } = pieces
       if ((isKept && from === at) !== (which === 'unchanged')) continue
       if (isKept) store.readRange(location, from, from + length, value, at, now)

@@ -31,8 +31,7 @@ import type { ReplicatedRecord } from './messages.ts'
 
 /** The fields that a store's change and a replicated record have in common. */
 type Content =
-  | ({ readonly type: 'entry' } & Omit<Entry, 'expiresAt'>)
-  | { readonly type: 'tombstone'; readonly version: Version }
+  ({ readonly type: 'entry' } & Omit<Entry, 'expiresAt'>) | { readonly type: 'tombstone'; readonly version: Version }
 
 const noBytes = new Uint8Array(0)
 /** The offset of the value's length within a record. */

@@ -155,7 +155,7 @@ function* scan(call: Call): Sliced<Work> {
   const listing = new Listing(call, yield* Glob.parse(patternAt === 0 ? everything : request.view(patternAt)))
   return listing.reply(async (step) => {
     let cursor: string | undefined = String(first)
-    for (let limit = Math.min(count, pageKeys) + 1; cursor !== undefined && nextOf(cursor) === first; ) {
+    for (let limit = Math.min(count, pageKeys) + 1; cursor !== undefined && nextOf(cursor) === first;) {
       cursor = await listing.addPage(step, { cursor, limit, select, type })
       limit = Math.min(2 * limit, pageKeys)
     }

@@ -36,7 +36,7 @@ export function* execParts(calls: QueuedCalls): Generator<Part> {
   yield arrayOf(calls.length)
   const exec = calls.countOf(({ pubsub }) => pubsub === 'publish') > 0 ? { hasFailedWrite: false } : undefined
   let before: Stage | undefined
-  for (let index = 0; index < calls.length; ) {
+  for (let index = 0; index < calls.length;) {
     const stage = calls.length <= orderedCommandsMax ? new Stage(before) : undefined
     const key = index + 1 < calls.length ? onlyKeyOf(calls.callAt(leaderOf(calls, index))) : undefined
     const end = yield* endOfRun(calls, index, key)

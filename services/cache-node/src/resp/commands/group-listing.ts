@@ -55,7 +55,7 @@ export async function countKeys(step: Barrier, call: Call): Promise<number> {
   const { backend } = call.client
   const { caller } = step
   let count = 0
-  for (let cursor: string | undefined = '0'; cursor !== undefined; ) {
+  for (let cursor: string | undefined = '0'; cursor !== undefined;) {
     const request = { cache: call.cache, cursor }
     const attempt = { caller, acceptedAt: backend.now() }
     const page: Awaited<ReturnType<typeof backend.scans.keys>> = await withRetries(backend, attempt, () =>

@@ -176,7 +176,7 @@ export class RequestParser {
   }
 
   #addToBacklog(chunk: Uint8Array): void {
-    for (let from = 0; from < chunk.length; ) {
+    for (let from = 0; from < chunk.length;) {
       const at = this.#backlogBytes % blockBytes
       if (at === 0) this.#backlog.push(allocateManual(blockBytes))
       const piece = chunk.subarray(from, from + blockBytes - at)

@@ -52,7 +52,7 @@ function* piecesOf(chunks: Chunks): Generator<Chunks, undefined> {
   let freeBytes = tlsPieceBytes
   for (const { chunk, encoding } of chunks) {
     const bytes: Buffer = typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const part = bytes.subarray(at, at + freeBytes)
       piece.push({ chunk: part, encoding })
       at += part.length

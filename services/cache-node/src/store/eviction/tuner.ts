@@ -258,7 +258,7 @@ export class SimulatedCache {
 
   #evict(): void {
     const meanBytes = this.#meanBytes()
-    for (let passes = 0; ; ) {
+    for (let passes = 0; ;) {
       const probation = this.#probation.bytes
       const wanted = (probation + this.#main.bytes) * this.#probationShare
       const fromProbation = this.#main.bytes === 0 || (probation > 0 && probation >= wanted)

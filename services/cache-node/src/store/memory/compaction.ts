@@ -57,7 +57,7 @@ export class Compaction {
 
   /** Compacts for about as long as it takes to move `bytes` bytes. Returns false if no segment can be reclaimed. */
   step(bytes: number): boolean {
-    for (let left = bytes; left > 0; ) {
+    for (let left = bytes; left > 0;) {
       if (this.#run === undefined && this.#freeEmptySegments()) return true
       this.#run ??= this.#cheapestRun()
       if (this.#run === undefined) return false
@@ -79,7 +79,7 @@ export class Compaction {
     const { next, live } = this.#segments
     let isFreed = false
     for (const log of this.#logs) {
-      for (let segment = next[log.tail] as number; segment !== 0 && segment !== log.head; ) {
+      for (let segment = next[log.tail] as number; segment !== 0 && segment !== log.head;) {
         const following = next[segment] as number
         if (live[segment] === 0) {
           log.unlink(segment)

@@ -98,7 +98,7 @@ export class Log {
     let offset = segments.offsetOf(address)
     let to = this.#withSpace(after, this.#fields.headerLength(address) + this.#fields.keyLength(address))
     const target = segments.addressOf(to, used[to] as number)
-    for (let left = size; left > 0; ) {
+    for (let left = size; left > 0;) {
       if (offset === capacity) {
         const copied = from
         from = next[copied] as number

@@ -87,7 +87,7 @@ export class SegmentCopier {
       pieceAddress = this.#nextPiece(pieceAddress)
       at = segments.byteIn(pieceAddress) - bytesLeft
     }
-    for (let done = 0; done < length; ) {
+    for (let done = 0; done < length;) {
       const count = Math.min(bytesLeft, length - done)
       if (count > 0) visit(segments.bytesOf(pieceAddress), at, done, count)
       done += count

@@ -215,7 +215,7 @@ export class Segments {
     const mask = this.#arenaMask
     const shift = this.unitShift - 2
     let seen = 0
-    for (let at = 0; at < count; ) {
+    for (let at = 0; at < count;) {
       const arena = (addresses[at] as number) >>> toArena
       const words = this.#wordArenas[arena] as Uint32Array
       const last = words.length - 1 - (lines - 1) * lineWords

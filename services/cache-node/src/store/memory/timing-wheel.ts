@@ -121,7 +121,7 @@ export class TimingWheel {
   }
 
   #empty(bucket: number, now: number, budget: ExpiryBudget, free: (address: number) => void): boolean {
-    for (let address = this.#near[bucket] as number; address !== 0; ) {
+    for (let address = this.#near[bucket] as number; address !== 0;) {
       if (budget.frees <= 0 || budget.steps <= 0) return false
       const next = this.#fields.next(address)
       budget.steps--
@@ -136,7 +136,7 @@ export class TimingWheel {
 
   #spread(now: number, budget: ExpiryBudget): void {
     while (secondOf(now) + spreadLeadSeconds >= this.#round * bucketCount) {
-      for (let address = this.#far[this.#round % bucketCount] as number; address !== 0; ) {
+      for (let address = this.#far[this.#round % bucketCount] as number; address !== 0;) {
         if (budget.steps <= 0) return
         const next = this.#fields.next(address)
         const due = secondOf(this.#fields.deadline(address))
