@@ -1,6 +1,6 @@
 /** Converts stored bytes to the text of a form field and back, without losing a byte. */
 import { isUtf8 } from 'node:buffer'
-import { isWellFormed, RingholdError } from '@ringhold/sdk/internal/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 
 /**
  * Browsers turn every line break of a text field into LF, so `crlf` marks text whose line breaks must be turned back into
@@ -92,7 +92,7 @@ export function badEdit(detail: string): RingholdError {
 function checkCell(cell: Cell | undefined): void {
   if (typeof cell?.text !== 'string' || !formats.includes(cell.format))
     throw badEdit(`a name, a value or a score needs a "text", and one of these as its "format": ${formats.join(', ')}`)
-  if (!isWellFormed(cell.text)) throw badEdit(`${quoted(cell.text)} has a lone surrogate; enter binary data as base64`)
+  if (!cell.text.isWellFormed()) throw badEdit(`${quoted(cell.text)} has a lone surrogate; enter binary data as base64`)
   if (cell.codec !== undefined && !(typeof cell.codec === 'string' && codecName.test(cell.codec)))
     throw badEdit('"codec" must be a content type')
 }

@@ -6,14 +6,7 @@
  * JSON cannot hold raw bytes, so a value that is not valid UTF-8 is written in a `base64` field instead of `text`.
  */
 import type { Entry } from '@ringhold/sdk'
-import {
-  checkKey,
-  checkTtlMs,
-  defaultContentType,
-  isWellFormed,
-  packTags,
-  RingholdError,
-} from '@ringhold/sdk/internal/protocol'
+import { checkKey, checkTtlMs, defaultContentType, packTags, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { printable } from '../output/terminal.ts'
 
 /** Returns an entry's value and metadata as a JSON document. */
@@ -103,7 +96,7 @@ export function contentOf(fields: Record<string, unknown>): EntryContent {
   checkKey(key)
   if (typeof contentType !== 'string') throw badLine('`contentType` must be a string')
   if (tags !== undefined) packTags(tags)
-  if (typeof text === 'string' && !isWellFormed(text))
+  if (typeof text === 'string' && !text.isWellFormed())
     throw badLine('`text` has a lone surrogate, which UTF-8 cannot encode', 'Write binary values as `base64`.')
   if (typeof text === 'string') return { key, value: Buffer.from(text), contentType, tags }
   if (typeof base64 !== 'string') throw badLine('the line needs a string field `text` or `base64`')

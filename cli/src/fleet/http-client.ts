@@ -109,8 +109,8 @@ class WaitingRequests {
   readonly #requests = new Set<{ readonly host: string; readonly ended: Promise<void> }>()
 
   async add(host: string, begin: () => Promise<NodeResponse>): Promise<NodeResponse> {
-    let end = () => {}
-    const request = { host, ended: new Promise<void>((resolve) => (end = resolve)) }
+    const { promise: ended, resolve: end } = Promise.withResolvers<void>()
+    const request = { host, ended }
     this.#requests.add(request)
     try {
       return await begin()

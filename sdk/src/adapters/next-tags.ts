@@ -16,7 +16,6 @@ import { type AdapterStep, invalidateLater } from '../call/late/late-invalidatio
 import { patientRead } from '../call-options.ts'
 import { uncountedOption } from '../protocol/command.ts'
 import { RingholdError } from '../protocol/errors.ts'
-import { isWellFormed } from '../protocol/key.ts'
 import { tagBytesMax } from '../protocol/limits.ts'
 import { longKeyBytesMax } from '../protocol/long-key.ts'
 import { oneCall } from './writes.ts'
@@ -245,7 +244,7 @@ export class TagInvalidations {
  * recorded invalidations of its tags.
  */
 export function isStorableTag(tag: string): boolean {
-  return tag !== '' && isWellFormed(tag) && Buffer.byteLength(tag) <= tagBytesMax
+  return tag !== '' && tag.isWellFormed() && Buffer.byteLength(tag) <= tagBytesMax
 }
 
 /**
@@ -253,7 +252,7 @@ export function isStorableTag(tag: string): boolean {
  * function into its key, so the key can be huge, and binary arguments make it invalid Unicode.
  */
 export function storableKeyOf(key: string): string {
-  if (isWellFormed(key) && Buffer.byteLength(key) <= longKeyBytesMax) return key
+  if (key.isWellFormed() && Buffer.byteLength(key) <= longKeyBytesMax) return key
   return `sha256:${createHash('sha256').update(key, 'utf16le').digest('hex')}`
 }
 

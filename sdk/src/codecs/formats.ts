@@ -77,14 +77,14 @@ function convertObject(value: object, name: string | number, walk: Walk): unknow
     if (types.isTypedArray(value)) return format.typedArray(value)
     if (format.keepsViews) return value
   }
-  if (format.isLenient) return isRawJson?.(value) ? value : convertFields(value, walk)
+  if (format.isLenient) return isRawJSON(value) ? value : convertFields(value, walk)
   const loss = hiddenContentOf(value)
   if (loss !== undefined) throw badValue(name === '' ? loss : `in \`${name}\`: ${loss}`)
   return convertFields(value, walk)
 }
 
-/** Node.js 20 has no `JSON.rawJSON`. */
-const isRawJson = (JSON as { isRawJSON?(value: unknown): boolean }).isRawJSON
+/** TypeScript 6, which builds the API reference, does not declare this function. */
+const { isRawJSON } = JSON as JSON & { isRawJSON(value: unknown): boolean }
 
 function convertItems(items: readonly unknown[], walk: Walk): unknown[] {
   const converted: unknown[] = []

@@ -6,7 +6,7 @@
  * Map and Set are rejected too, because {} is never what the caller meant.
  */
 import { types } from 'node:util'
-import { isWellFormed, RingholdError } from '../protocol/index.ts'
+import { RingholdError } from '../protocol/index.ts'
 import { tracesOf, type ValueWarner, warnOfJsonLosses, warnOfStreams } from './members.ts'
 import { isPlain, isStream } from './streams.ts'
 
@@ -29,7 +29,7 @@ export function jsonOf(value: unknown, events?: ValueWarner, withTags?: (value: 
   }
   if (json === undefined) throw badValue('the value cannot be serialized as JSON')
   // JSON.stringify escapes lone surrogates, except in text that comes from JSON.rawJSON.
-  if (!isWellFormed(json)) throw badValue('the JSON contains a lone surrogate, which UTF-8 cannot encode')
+  if (!json.isWellFormed()) throw badValue('the JSON contains a lone surrogate, which UTF-8 cannot encode')
   if (json === 'null' && value !== null)
     throw badValue(`JSON would turn ${kindNameOf(value)} into null: fix the value, or store null`)
   if (json === '{}' && isEmptied(value as object)) {

@@ -7,7 +7,7 @@ import { countHashFields, hashItemEnd, hashItemHeadBytes } from './collection-fo
 import { bufferOf, nameBytesOf, nameOf, quoted } from './element-names.ts'
 import { RingholdError } from './errors.ts'
 import { FrameWriter } from './frame-writer.ts'
-import { isUtf8, isWellFormed } from './key.ts'
+import { isUtf8 } from './key.ts'
 import { hashFieldsMax } from './limits.ts'
 
 export type HashFields = ReadonlyMap<string, string | Uint8Array>
@@ -58,7 +58,7 @@ export function storedHashOf(object: unknown): Uint8Array {
 
 function valueBytesOf(name: string, value: unknown): Uint8Array {
   if (ArrayBuffer.isView(value)) return bufferOf(value)
-  const isText = typeof value === 'string' ? isWellFormed(value) : typeof value === 'bigint' || Number.isFinite(value)
+  const isText = typeof value === 'string' ? value.isWellFormed() : typeof value === 'bigint' || Number.isFinite(value)
   if (isText) return Buffer.from(String(value))
   throw bad(`the field ${quoted(name)} of a hash must be a well-formed string, bytes or a finite number`)
 }

@@ -2,14 +2,6 @@
 import { RingholdError } from './errors.ts'
 import { defaultLimits, type Limits, timestampMarginMs } from './limits.ts'
 
-/**
- * `String.prototype.isWellFormed` exists in Node 20 (ES2024), but not in the TypeScript library that this package
- * targets.
- */
-interface WellFormedness {
-  isWellFormed(): boolean
-}
-
 /** Maximum number of UTF-8 bytes per UTF-16 code unit. */
 export const utf8BytesPerUnit = 3
 const cacheNamePattern = /^[a-z0-9][a-z0-9_-]{0,63}$/
@@ -25,7 +17,7 @@ export function checkKey(key: unknown, limits: Limits = defaultLimits): asserts 
     const bytes = key.length > limits.keyBytesMax ? key.length : utf8Length(key)
     if (bytes > limits.keyBytesMax) throw badKey(`the key is longer than ${limits.keyBytesMax} bytes`)
   }
-  if (!isWellFormed(key)) throw badKey('the key contains a lone surrogate, which cannot be encoded as UTF-8')
+  if (!key.isWellFormed()) throw badKey('the key contains a lone surrogate, which cannot be encoded as UTF-8')
 }
 
 /** Throws `RINGHOLD_BAD_KEY` unless the key is 1 to `keyBytesMax` bytes of valid UTF-8. */
@@ -73,11 +65,6 @@ export function checkContentType(type: unknown, limits: Limits = defaultLimits):
       advice: `Use a media type such as application/json or text/plain, of at most ${limits.contentTypeCharsMax} characters.`,
     })
   }
-}
-
-/** Returns whether a string is free of lone surrogates, which cannot be encoded as UTF-8. */
-export function isWellFormed(text: string): boolean {
-  return (text as WellFormedness & string).isWellFormed()
 }
 
 /**

@@ -15,7 +15,7 @@ import { hashItemEnd, hashItemHeadBytes as itemHeadBytes } from './collection-fo
 import { nameBytesOf, quoted } from './element-names.ts'
 import { RingholdError } from './errors.ts'
 import { FrameWriter } from './frame-writer.ts'
-import { isWellFormed, utf8BytesPerUnit } from './key.ts'
+import { utf8BytesPerUnit } from './key.ts'
 import { hashFieldsMax } from './limits.ts'
 import {
   type ElementName,
@@ -144,7 +144,7 @@ function writeName({ type }: OperationKind, name: unknown): void {
 }
 
 function writeValue(name: ElementName, value: unknown): void {
-  if (typeof value === 'string' ? !isWellFormed(value) : !ArrayBuffer.isView(value))
+  if (typeof value === 'string' ? !value.isWellFormed() : !ArrayBuffer.isView(value))
     throw badElement(`the field ${quoted(String(name))} must be a string without lone surrogates, or bytes`)
   writeItem(value as string | Uint8Array)
 }

@@ -6,7 +6,7 @@
  */
 import { RingholdError } from './errors.ts'
 import type { FrameWriter } from './frame-writer.ts'
-import { isUtf8, isWellFormed } from './key.ts'
+import { isUtf8 } from './key.ts'
 import { tagBytesMax, tagsMax } from './limits.ts'
 
 /**
@@ -43,7 +43,7 @@ export function packTags(tags: unknown): Uint8Array | undefined {
 
 /** Returns the UTF-8 bytes of a tag. Throws `RINGHOLD_BAD_OPTION` if the tag is invalid. */
 export function encodeTag(tag: unknown): Uint8Array {
-  if (typeof tag !== 'string' || !isWellFormed(tag)) throw badTags('must be well-formed strings')
+  if (typeof tag !== 'string' || !tag.isWellFormed()) throw badTags('must be well-formed strings')
   const bytes = encoder.encode(tag)
   if (bytes.length === 0 || bytes.length > tagBytesMax)
     throw badTags(`must be 1 to ${tagBytesMax} bytes of UTF-8 each, not ${bytes.length}`)

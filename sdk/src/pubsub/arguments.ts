@@ -13,7 +13,6 @@ import { badOption } from '../protocol/bad-option.ts'
 import {
   channelBytesMax,
   defaultLimits,
-  isWellFormed,
   messageBytesMax,
   RingholdError,
   utf8BytesPerUnit,
@@ -39,7 +38,7 @@ export function checkChannel(name: unknown): asserts name is string {
   if (name === '') throw badChannel('is empty')
   if (name.length * utf8BytesPerUnit > channelBytesMax && utf8Length(name) > channelBytesMax)
     throw badChannel(`is ${utf8Length(name)} bytes long, but the limit is ${channelBytesMax}`)
-  if (!isWellFormed(name)) throw badChannel('contains a lone surrogate, which cannot be encoded as UTF-8')
+  if (!name.isWellFormed()) throw badChannel('contains a lone surrogate, which cannot be encoded as UTF-8')
 }
 
 export function checkPublishOptions(options: PublishOptions): void {

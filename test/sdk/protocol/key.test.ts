@@ -6,7 +6,6 @@ import {
   checkKeyBytes,
   checkTtlMs,
   isUtf8,
-  isWellFormed,
   ttlMsMax,
   utf8Length,
 } from '#sdk/protocol/index.js'
@@ -31,14 +30,6 @@ test('utf8Length matches Buffer.byteLength, even for lone surrogates', async (t)
     t,
     'lengths',
     fc.property(fc.oneof(text, anyText), (any) => utf8Length(any) === Buffer.byteLength(any)),
-  )
-})
-
-test('a string is well-formed exactly when it round-trips through UTF-8', async (t) => {
-  holds(
-    t,
-    'forms',
-    fc.property(anyText, (any) => isWellFormed(any) === (Buffer.from(any).toString() === any)),
   )
 })
 

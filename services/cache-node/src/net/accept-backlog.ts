@@ -51,7 +51,7 @@ export class AcceptBacklog {
     socket.once('close', () => {
       // A TCP health check sends nothing, and does not count.
       const isAbandoned = socket.bytesRead > 0 && socket.bytesWritten === 0
-      // Node.js closes connections beyond `maxConnections` without creating a socket. Node 20 takes 0 for no limit.
+      // Node.js closes connections beyond `maxConnections` without creating a socket.
       if (isAbandoned && this.isLong && ++this.#abandoned > abandonedMax) server.maxConnections = -1
     })
   }

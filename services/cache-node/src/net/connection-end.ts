@@ -1,7 +1,6 @@
 /**
  * Notifies HTTP responses when their connection closes, so that they can release their buffers. With pipelining, only
- * the first response has the socket, and the others are queued. Node 20 does not close queued responses when the
- * connection breaks. Destroying a queued response has no effect either.
+ * the first response has the socket, and the others are queued. Destroying a queued response has no effect.
  */
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'

@@ -8,7 +8,7 @@
  * JSON is copied as text in both directions. Parsing and serializing it again would round 64-bit integers, rewrite
  * `1.0` as `1`, reorder numeric keys, and overflow the stack on deeply nested values.
  */
-import { defaultContentType, isUtf8, isWellFormed, RingholdError } from '@ringhold/sdk/internal/protocol'
+import { defaultContentType, isUtf8, RingholdError } from '@ringhold/sdk/internal/protocol'
 import { type JsonPath, walkJson } from '../../config/json-source.ts'
 import { quoted } from '../../net/validation-errors.ts'
 
@@ -67,7 +67,7 @@ export function storedOf({ value, base64, contentType }: BatchValue): StoredValu
   if (value instanceof JsonText)
     return { value: Buffer.from(value.text), contentType: contentType ?? 'application/json' }
   const text = value as string
-  if (!isWellFormed(text))
+  if (!text.isWellFormed())
     throw bad(`field "value" contains a lone surrogate, which UTF-8 cannot encode: ${quoted(text)}`)
   return { value: Buffer.from(text), contentType: contentType ?? 'text/plain; charset=utf-8' }
 }
