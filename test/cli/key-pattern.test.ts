@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { KeyPattern } from '#cli/key-pattern.js'
 import { test } from '#tap'
 import { holds } from '../property.ts'
@@ -29,5 +29,5 @@ test('a pattern matches the same keys as the equivalent regular expression', asy
     const expected = new RegExp(`^${text.replaceAll('?', '.').replaceAll('*', '.*')}$`).test(key)
     return pattern.matches(key) === expected && (!expected || key.startsWith(pattern.prefix))
   })
-  holds(t, 'the results agree', agrees)
+  await holds(t, 'the results agree', agrees)
 })

@@ -1,6 +1,6 @@
 /** Tests that `getOrSet` neither returns nor stores invalidated values, with several clients and real nodes. */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Cache } from '#sdk/index.js'
 import { keyed } from '#support/keyed.js'
 import { until } from '#support/until.js'
@@ -144,7 +144,7 @@ test('no later call returns or stores an invalidated value, and undisturbed load
   const clients = await Promise.all([0, 1, 2].map(() => Ringhold.connect(options)))
   t.teardown(() => Promise.all(clients.map((each) => each.destroy())))
   let runs = 0
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.array(anyStep, { minLength: 10, maxLength: 40 }),
     fc.boolean(),
     async (steps, isStale) => {
@@ -157,5 +157,11 @@ test('no later call returns or stores an invalidated value, and undisturbed load
       if (violations.length > 0) throw new Error(violations.join('\n'))
     },
   )
-  await t.resolves(fc.assert(property, { numRuns: sampledRuns(60), endOnFailure: true, includeErrorInReport: true }))
+  await t.resolves(
+    fc.assert(property, {
+      numRuns: sampledRuns(60),
+      endOnFailure: true,
+      plugins: [fc.defaultReporter({ includeErrorInReport: true })],
+    }),
+  )
 })

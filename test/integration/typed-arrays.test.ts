@@ -1,7 +1,7 @@
 /** Typed arrays come back from both codecs as they were stored, and each reader gets its own. */
 import { isDeepStrictEqual, types } from 'node:util'
 import { runInNewContext } from 'node:vm'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { msgpack } from '#sdk/adapters/msgpack.js'
 import { copyOfEncoded, decode, encode } from '#sdk/codecs/codec.js'
 import { typedArrayKinds } from '#sdk/codecs/typed-arrays.js'
@@ -64,7 +64,7 @@ for (const [name, codec] of Object.entries({ typedJson, msgpack })) {
         }
         return true
       }
-      await t.resolves(fc.assert(fc.asyncProperty(values, comesBack), { seed, numRuns: 25 }), setup)
+      await t.resolves(fc.assert(fc.property(values, comesBack), { seed, numRuns: 25 }), setup)
     }
     t.ok(Number(client.stats().nearCache?.hits) > 0, 'the near caches have served reads')
   })

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Cache, json, Ringhold, type StandardSchema, typedJson } from '#sdk/index.js'
 import { patienceMs, until } from '#support/until.js'
 import { type Test, test } from '#tap'
@@ -56,7 +56,7 @@ test('a value survives writes, loads, updates, a near cache, a channel, a backup
     fc.tuple(fc.oneof(typedValues, freezableValues), fc.constant(false)),
     fc.tuple(plainValues, fc.constant(true)),
   )
-  await t.resolves(fc.assert(fc.asyncProperty(values, survives), { seed, numRuns: sampledRuns(200) }))
+  await t.resolves(fc.assert(fc.property(values, survives), { seed, numRuns: sampledRuns(200) }))
   t.ok(Number(client.stats().nearCache?.hits) > 0, 'the near cache has served reads')
 
   const folder = mkdtempSync(join(tmpdir(), 'ringhold-typed-'))

@@ -1,6 +1,6 @@
 /** Tests that a client's commands on a key keep their order on a real node, whichever of them the node refuses. */
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { RateLimits } from '#node/auth/principal.js'
 import { jobInFlightMax } from '#sdk/call/bursts/backlog.js'
 import { type Cache, RingholdError } from '#sdk/index.js'
@@ -68,7 +68,7 @@ test('the order of commands on a real node', async (t) => {
     await t.test(`calls that are not awaited give the results of awaited ones (${transport})`, async (t) => {
       const cache = client.cache(transport)
       const model = new Map<string, number>()
-      const property = fc.asyncProperty(steps, fc.nat(30), refusals, async (steps, admitted, refusals) => {
+      const property = fc.property(steps, fc.nat(30), refusals, async (steps, admitted, refusals) => {
         plan = [...Array<undefined>(admitted), ...refusals]
         const results: [unknown, unknown][] = []
         for (const [at, step] of [...steps, { type: 'getMany', key: '' } as const].entries()) {

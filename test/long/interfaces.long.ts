@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { BackupWriter } from '#cli/backup/backup-writer.js'
 import { Ringhold } from '#sdk/index.js'
 import { test } from '#tap'
@@ -82,14 +82,13 @@ function contentOf(fields: { text?: string; base64?: string; contentType: string
 
 test('bytes, JSON text, content types and tags pass unchanged between all interfaces', async (t) => {
   const seed = Number(process.env.SEED ?? 1)
-  const samples: Sample[] = fc
-    .sample(arbitrary, { seed, numRuns: Number(process.env.RUNS ?? 20) })
-    .map(({ content, key, tags }, at) => ({
-      ...content,
-      value: Buffer.from(content.value as string),
-      key: `${at}${key}`,
-      tags,
-    }))
+  const drawn = await fc.sample(arbitrary, { seed, numRuns: Number(process.env.RUNS ?? 20) })
+  const samples: Sample[] = drawn.map(({ content, key, tags }, at) => ({
+    ...content,
+    value: Buffer.from(content.value as string),
+    key: `${at}${key}`,
+    tags,
+  }))
   const nodes = await startFleet(t, 2)
   await settle(nodes)
   const url = nodes[0]?.clientUrl as string

@@ -1,7 +1,7 @@
 /** Checks that the SDKs of two versions share values, if the newer one follows the changelog's upgrade step. */
 import { isDeepStrictEqual } from 'node:util'
 import { json, Ringhold, typedJson } from '@ringhold/sdk'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Test } from '#tap'
 import type { RollingFleet } from '../end-to-end/rolling-fleet.ts'
 import { freezableValues, typedValues } from '../sdk/typed-values.ts'
@@ -37,7 +37,7 @@ export async function checkMixedValues(t: Test, fleet: RollingFleet, release: st
     return true
   }
   const values = fc.oneof(typedValues, freezableValues)
-  await t.resolves(fc.assert(fc.asyncProperty(values, actsAlike), { seed }), 'with json, both write and read alike')
+  await t.resolves(fc.assert(fc.property(values, actsAlike), { seed }), 'with json, both write and read alike')
 
   const staysTheSame = async (value: unknown) => {
     await previousTyped.set('k', value)
@@ -46,10 +46,7 @@ export async function checkMixedValues(t: Test, fleet: RollingFleet, release: st
       if (!isDeepStrictEqual(await cache.update('k', (it) => it), expected)) return false
     return isDeepStrictEqual(await upgrading.get('k'), expected)
   }
-  await t.resolves(
-    fc.assert(fc.asyncProperty(values, staysTheSame), { seed }),
-    'stored typed values keep their meaning',
-  )
+  await t.resolves(fc.assert(fc.property(values, staysTheSame), { seed }), 'stored typed values keep their meaning')
 
   await previous.clear()
   await current.set('k', 1)

@@ -4,10 +4,11 @@
  */
 import { deepStrictEqual } from 'node:assert'
 import { Ringhold } from '@ringhold/sdk'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Command, Connection, itemsOf } from '#support/resp-connection.js'
 import { until } from '#support/until.js'
 import t, { type Test, test } from '#tap'
+import { shrunkFailureOf } from '../property.ts'
 import { seed } from '../seed.ts'
 import { Comparison } from './comparison.ts'
 import {
@@ -131,42 +132,40 @@ async function compareContents(comparison: Comparison): Promise<void> {
 }
 
 /** Compares `runs` sequences, and shrinks the first one that differs. */
-async function checkSequences<T>(t: Test, property: fc.IAsyncProperty<[T[]]>, seed: number): Promise<void> {
-  const draw = { seed, numRuns: runs, unbiased: true }
-  const found = await fc.check(property, { ...draw, endOnFailure: true })
-  if (!found.failed) return void t.pass(`${runs} sequences`)
-  const shrinking = { ...draw, path: found.counterexamplePath ?? '', interruptAfterTimeLimit: shrinkMs }
-  const shrunk = await fc.check(property, shrinking)
-  const { errorInstance, counterexample } = shrunk.counterexample === null ? found : shrunk
+async function checkSequences<T>(t: Test, property: fc.Property<[T[]]>, seed: number): Promise<void> {
+  const draw = { seed, numRuns: runs, plugins: [fc.unbiased()] }
+  const failure = await shrunkFailureOf(property, draw, shrinkMs)
+  if (failure === undefined) return void t.pass(`${runs} sequences`)
+  const { errorInstance, counterexample } = failure
   t.fail(String(errorInstance), { steps: JSON.stringify(counterexample).slice(0, 4_000) })
 }
 
 const modes = ['2', '3'].flatMap((protocol) => [false, true].map((isPipelined) => ({ protocol, isPipelined })))
 for (const [at, { protocol, isPipelined }] of modes.entries()) {
   test(`${isPipelined ? 'pipelined' : 'plain'} commands in RESP${protocol} get the replies of Redis`, async (t) => {
-    const property = fc.asyncProperty(sequence, (steps) => compare(steps, protocol, isPipelined))
+    const property = fc.property(sequence, (steps) => compare(steps, protocol, isPipelined))
     await checkSequences(t, property, seed * modes.length + at)
   })
 }
 
 for (const protocol of ['2', '3']) {
   test(`transactions with many commands on few keys in RESP${protocol} get the replies of Redis`, async (t) => {
-    const property = fc.asyncProperty(transactions, (steps) => compare(steps, protocol, true))
+    const property = fc.property(transactions, (steps) => compare(steps, protocol, true))
     await checkSequences(t, property, 2 * seed + Number(protocol))
   })
 
   test(`commands on hashes in RESP${protocol} get the replies of Redis`, async (t) => {
-    const property = fc.asyncProperty(hashes, (steps) => compare(steps, protocol, true))
+    const property = fc.property(hashes, (steps) => compare(steps, protocol, true))
     await checkSequences(t, property, 2 * seed + Number(protocol))
   })
 
   test(`commands on keys that database 16 groups by hash tag in RESP${protocol} get the replies of Redis`, async (t) => {
-    const property = fc.asyncProperty(groups, (steps) => compare(steps, protocol, true))
+    const property = fc.property(groups, (steps) => compare(steps, protocol, true))
     await checkSequences(t, property, 2 * seed + Number(protocol))
   })
 
   test(`commands on sets and sorted sets in RESP${protocol} get the replies of Redis`, async (t) => {
-    const property = fc.asyncProperty(sets, (steps) => compare(steps, protocol, true))
+    const property = fc.property(sets, (steps) => compare(steps, protocol, true))
     await checkSequences(t, property, 2 * seed + Number(protocol))
   })
 }
@@ -179,7 +178,7 @@ test('calls through the SDK, HTTP and the Redis port on the same keys have the r
   })
   const comparison = new Comparison(ports[0] as Connection, reference as Connection)
   const step = fc.tuple(keyedCall, fc.constantFrom('SDK', 'HTTP', 'batch', 'Redis port'), fc.nat(nodes.length - 1))
-  const property = fc.asyncProperty(fc.array(step, { maxLength: 120, size: 'max' }), async (steps) => {
+  const property = fc.property(fc.array(step, { maxLength: 120, size: 'max' }), async (steps) => {
     await comparison.check([['SELECT', '0'], ['FLUSHALL']])
     for (const [{ key, call }, via, node] of steps) {
       const run = () => {

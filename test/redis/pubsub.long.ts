@@ -3,7 +3,7 @@
  * protocol version, and `SEED` their seed.
  */
 import { deepStrictEqual } from 'node:assert'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Command, parse, type Reply } from '#support/resp-connection.js'
 import { until } from '#support/until.js'
 import t, { test } from '#tap'
@@ -126,7 +126,7 @@ for (const protocol of [2, 3]) {
     const onAll = (run: (at: number) => Promise<unknown>) => Promise.all(pairs.map((_, at) => run(at)))
     const greet = (at: number, first: Command) =>
       Promise.all((pairs[at] ?? []).map((client) => exchange(client, [first, ['HELLO', `${protocol}`]])))
-    const compare = fc.asyncProperty(steps, async (sequence) => {
+    const compare = fc.property(steps, async (sequence) => {
       await onAll((at) => greet(at, ['RESET']))
       await greet(0, ['DEL', 'k1', 'k2', 'k3'])
       for (const { at, commands } of sequence) {

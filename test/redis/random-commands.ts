@@ -2,7 +2,7 @@
  * Generates sequences of all supported Redis commands, with valid and invalid arguments. Every expiry is invalid, in the
  * past, or days away, so the replies do not depend on how quickly a sequence runs.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Command } from '#support/resp-connection.js'
 
 export const isValkey = process.env.REDIS_SERVER?.includes('valkey') === true

@@ -2,7 +2,7 @@
  * Compares three nodes with a real Redis on transactions of concurrent clients, which are connected to different nodes.
  * `RESP_RUNS`, `SEED` and `REDIS_SERVER` work as in the differential test.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Command, Connection, itemsOf, type Reply } from '#support/resp-connection.js'
 import t, { type Test, test } from '#tap'
 import { seed } from '../seed.ts'
@@ -50,9 +50,10 @@ interface Block {
   results: readonly Reply[]
 }
 
-function blocksOn(key: string, count: number, seed: number): Block[] {
+async function blocksOn(key: string, count: number, seed: number): Promise<Block[]> {
   let position = 0
-  return fc.sample(commandsOn(key), { seed, numRuns: count, unbiased: true }).map((drafts, at) => {
+  const samples = await fc.sample(fc.noBias(commandsOn(key)), { seed, numRuns: count })
+  return samples.map((drafts, at) => {
     const id = `${1_000 * (at + 1)}`
     const middle = comparableOf(drafts).map((draft) => resolved(draft, position++))
     return { id, commands: [['GET', key], ...middle, ['SET', key, id, 'KEEPTTL']], results: [] }
@@ -78,7 +79,7 @@ for (const [subject, keys] of Object.entries(contended)) {
     const [clients, [reference]] = await Promise.all([connect(t, nodePorts), connect(t, [redis.port])])
     const comparison = new Comparison(clients[0], reference)
     const count = 2 * runs * clientCount
-    const blocksByKey = keys.map((key, at) => blocksOn(key, count, seed * keys.length + at))
+    const blocksByKey = await Promise.all(keys.map((key, at) => blocksOn(key, count, seed * keys.length + at)))
     const send = async (client: Connection, at: number): Promise<void> => {
       const blocks = blocksByKey.map((ofKey) => ofKey[at] as Block)
       const commands = blocks.flatMap((block) => block.commands)

@@ -3,7 +3,7 @@
  * and results have the JSON form of the HTTP API, and an error is the kind of its cause.
  */
 import type { Cache, RingholdError } from '@ringhold/sdk'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { request } from 'undici'
 import { type Connection, itemsOf, type Reply } from '#support/resp-connection.js'
 

@@ -2,7 +2,7 @@
  * Compares three nodes with a real Redis on pipelines that keep two keys busy with commands, scripts, transactions and
  * watches, while other clients read. `RESP_RUNS`, `SEED` and `REDIS_SERVER` work as in the differential test.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Command, Connection } from '#support/resp-connection.js'
 import t, { test } from '#tap'
 import { seed } from '../seed.ts'
@@ -71,7 +71,8 @@ test('pipelines with scripts, transactions and watches get the replies of Redis,
   const reads = keys.map((key) => ['GET', key])
   const seen = new Set<unknown>()
   let aborts = 0
-  for (const { node, protocol, database, bursts } of fc.sample(sequence, { seed, numRuns: runs, unbiased: true })) {
+  const sequences = await fc.sample(fc.noBias(sequence), { seed, numRuns: runs })
+  for (const { node, protocol, database, bursts } of sequences) {
     const [main, other] = [pairs[node], pairs[(node + 1) % 3]] as [Comparison, Comparison]
     const select = ['SELECT', database]
     const pending: Command[] = [['HELLO', protocol], select, ['DEL', ...keys]]

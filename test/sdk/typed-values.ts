@@ -1,5 +1,5 @@
 /** Generates nested values with every type that a cache without a codec preserves. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 /** Some names look like the tags of typedJson. */
 const names = fc.oneof(

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { mergeFleetIds } from '#node/membership/fleet-ids.js'
 import { fleetIdsMax } from '#node/membership/messages/message.js'
 import { test } from '#tap'
@@ -42,7 +42,7 @@ test('lists of fleet IDs merge to the same result in any order, also beyond the 
     const isSame = merged.join() === received.reduceRight<readonly string[]>(mergeFleetIds, []).join()
     return isStable && isSame && merged.length <= fleetIdsMax && merged[0] === received.flat().sort()[0]
   })
-  holds(t, 'merges', property)
+  await holds(t, 'merges', property)
 })
 
 test('nodes that start together agree on their IDs, which include every ID that one of them preferred', async (t) => {

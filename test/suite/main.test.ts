@@ -49,7 +49,7 @@ test('the runner refuses options that it cannot follow', async (t) => {
 
 test('a file that node starts has the strict matching, self-checks and seed of the runner, and may not skip', async (t) => {
   const run = (body: string) => {
-    const source = `import { violated } from '@ringhold/sdk/internal/protocol'; import fc from 'fast-check'
+    const source = `import { violated } from '@ringhold/sdk/internal/protocol'; import * as fc from 'fast-check'
       import { test } from '#tap'; test('a', async (t) => { ${body} })`
     return node(join(t.testdir({ 'a.test.js': source }), 'a.test.js'))
   }

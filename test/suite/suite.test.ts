@@ -145,7 +145,7 @@ test('a test uses the seed if it, a helper or a worker reads the seed or draws w
   const folder = t.testdir({
     test: {
       'seed.ts': 'export const seed = process.env.SEED',
-      support: { 'draw.ts': "import fc from 'fast-check'" },
+      support: { 'draw.ts': "import * as fc from 'fast-check'" },
       a: {
         'direct.test.ts': "import { seed } from '../seed.ts'",
         'drawn.test.ts': "import { draw } from '#support/draw.js'",
@@ -243,8 +243,8 @@ test('an interruption ends a process whose test blocks the event loop', async (t
 })
 
 test('a property draws the same values in every run, unless SEED is set', async (t) => {
-  const source = `import fc from 'fast-check'; import { test } from '#tap'
-    test('a', async (t) => t.pass('drawn ' + fc.sample(fc.nat(), 8)))`
+  const source = `import * as fc from 'fast-check'; import { test } from '#tap'
+    test('a', async (t) => t.pass('drawn ' + (await fc.sample(fc.nat(), { numRuns: 8 }))))`
   const drawn = async (env = {}) => /drawn .*/.exec((await runWith(t, patientLimits, [source], env)).output)?.[0]
   const first = await drawn()
   t.equal(await drawn({ SEED: '1' }), first)

@@ -13,7 +13,7 @@ import fs, {
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type BackupEntry, lineBytesMax } from '#cli/backup/backup-format.js'
 import { BackupReader } from '#cli/backup/backup-reader.js'
 import { BackupWriter } from '#cli/backup/backup-writer.js'
@@ -83,7 +83,7 @@ test('a file that is cut or changed anywhere is refused, or still has the same e
   const compressed = write(path, samples)
   const damage = fc.record({ isPlain: fc.boolean(), isCut: fc.boolean(), at: fc.nat(), bit: fc.nat(7) })
   const outcomes = new Set<string>()
-  for (const { isPlain, isCut, at, bit } of fc.sample(damage, 400)) {
+  for (const { isPlain, isCut, at, bit } of await fc.sample(damage, { numRuns: 400 })) {
     const file = isPlain ? gunzipSync(compressed) : Buffer.from(compressed)
     const offset = at % (file.length - 1)
     if (!isCut) file[offset] = (file[offset] as number) ^ (1 << bit)

@@ -2,7 +2,7 @@ import { PassThrough } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { Ringhold } from '@ringhold/sdk'
 import { parseTags } from '@ringhold/sdk/internal/protocol'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { run } from '#cli/program.js'
 import { test } from '#tap'
 import { settle, startFleet } from '../../integration/in-process-fleet.ts'
@@ -80,9 +80,9 @@ test('values pass through a fleet unchanged', async (t) => {
 
   await t.test('every interface reads the bytes, content type and tags that any other wrote', async (t) => {
     const samples = [
-      ...fc.sample(storedOf(jsonText, 'application/json', 'application/ld+json; v=1'), 3),
-      ...fc.sample(storedOf(text, 'text/plain; charset=utf-8', 'Text/CSV'), 2),
-      ...fc.sample(storedOf(fc.uint8Array({ minLength: 64 }), 'image/png'), 1),
+      ...(await fc.sample(storedOf(jsonText, 'application/json', 'application/ld+json; v=1'), { numRuns: 3 })),
+      ...(await fc.sample(storedOf(text, 'text/plain; charset=utf-8', 'Text/CSV'), { numRuns: 2 })),
+      ...(await fc.sample(storedOf(fc.uint8Array({ minLength: 64 }), 'image/png'), { numRuns: 1 })),
     ]
     for (const [at, stored] of samples.entries()) {
       for (const [writer, write] of Object.entries(writers)) {

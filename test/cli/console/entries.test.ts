@@ -1,5 +1,5 @@
 import { Ringhold, typedJson } from '@ringhold/sdk'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decode, type EntryEdit, encode, listEntries, readEntry, saveEntry } from '#cli/console/entries.js'
 import { locateKey } from '#cli/console/key-location.js'
 import { test } from '#tap'
@@ -18,7 +18,7 @@ test('any value survives the editor, although text fields turn CR and CRLF into 
     const { value, encoding } = encode(bytes, 'text/plain')
     return decode({ value: value.replace(/\r\n?/g, '\n'), encoding }).equals(bytes)
   })
-  holds(t, 'the bytes are identical', survives)
+  await holds(t, 'the bytes are identical', survives)
   t.equal(encode(Buffer.from('abc'), 'text/plain; charset=iso-8859-1').encoding, 'base64')
   t.throws(() => decode({ value: 'not base64!', encoding: 'base64' }), { code: 'RINGHOLD_BAD_REQUEST' })
 })

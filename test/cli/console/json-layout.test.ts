@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { formatJson, formattedCharsMax, formattedDepthMax } from '#cli/console/json-layout.js'
 import { test } from '#tap'
 
@@ -8,7 +8,7 @@ test('JSON is indented like JSON.stringify, and restored exactly', async (t) => 
     const json = formatJson(stored)
     return json?.text === JSON.stringify([value], null, 2) && json.restore(json.text) === stored
   })
-  t.doesNotThrow(() => fc.assert(property))
+  await t.resolves(fc.assert(property))
 })
 
 test('numbers, escapes, duplicate fields and their order stay as they are written', async (t) => {

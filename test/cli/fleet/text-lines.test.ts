@@ -1,5 +1,5 @@
 import assert from 'node:assert'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { textLinesOf } from '#cli/fleet/text-lines.js'
 import { test } from '#tap'
 
@@ -25,18 +25,12 @@ test('lines are the same for every encoding, line ending and chunk size', async 
   const ends = fc.constantFrom('\n', '\r\n', '\r')
   const encoding = fc.constantFrom(...Object.keys(encodings))
   await fc.assert(
-    fc.asyncProperty(
-      fc.array(line),
-      ends,
-      encoding,
-      fc.integer({ min: 2, max: 9 }),
-      async (moreLines, end, name, bytes) => {
-        const lines = ['{', ...moreLines]
-        const encoded = encodings[name]?.(lines.join(end)) as Uint8Array
-        const expected = lines.map((text, at) => [at + 1, text] as const).filter(([, text]) => text.trim() !== '')
-        assert.deepEqual(await linesOf(encoded, bytes), expected)
-      },
-    ),
+    fc.property(fc.array(line), ends, encoding, fc.integer({ min: 2, max: 9 }), async (moreLines, end, name, bytes) => {
+      const lines = ['{', ...moreLines]
+      const encoded = encodings[name]?.(lines.join(end)) as Uint8Array
+      const expected = lines.map((text, at) => [at + 1, text] as const).filter(([, text]) => text.trim() !== '')
+      assert.deepEqual(await linesOf(encoded, bytes), expected)
+    }),
   )
 })
 

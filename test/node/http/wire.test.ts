@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { startNode } from '#node/index.js'
 import { type Test, test } from '#tap'
 import { endNode } from '../end-node.ts'
@@ -103,7 +103,7 @@ test('dot segments are treated as keys, encoded or not, and never select another
 test('any string of 1 to 512 bytes round-trips as a key', async (t) => {
   const url = await singleNode(t)
   const key = fc.string({ unit: 'binary', minLength: 1, maxLength: 100 })
-  const property = fc.asyncProperty(key, fc.uint8Array(), async (text, value) => {
+  const property = fc.property(key, fc.uint8Array(), async (text, value) => {
     const path = pathOf(text)
     const put = await send(url, { method: 'PUT', path, body: value })
     const get = await send(url, { path })

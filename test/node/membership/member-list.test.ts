@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { MemberList } from '#node/membership/member-list.js'
 import type { Member } from '#sdk/membership/member.js'
 import { mergeViews, type View } from '#sdk/membership/member.js'
@@ -33,7 +33,7 @@ test('a member list merges like mergeViews, and its digest does not depend on th
       one.digest === other.digest && sorted(one.view) === sorted(expected) && sorted(other.view) === sorted(expected)
     )
   })
-  holds(t, 'in any order', property)
+  await holds(t, 'in any order', property)
 })
 
 test('the digest changes with any field of a live member, and ignores dead members', async (t) => {

@@ -1,5 +1,5 @@
 /** Factories and fast-check generators for member records and gossip messages. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Gossip, PeerMessage } from '#node/membership/messages/message.js'
 import { type Member, statuses } from '#sdk/membership/member.js'
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Detector } from '#node/membership/detector.js'
 import {
   Membership,
@@ -298,7 +298,7 @@ test('for arbitrary input, each request gets exactly one response and the state 
     // A node that is shutting down may leave requests for indirect probes unanswered.
     return stopped || (answers.length === requests.length && new Set(answers).size === requests.length)
   })
-  holds(t, 'any inputs', property, 400)
+  await holds(t, 'any inputs', property, 400)
 })
 
 test('requests in flight stay within their limit, and no member is suspected without a probe', async (t) => {

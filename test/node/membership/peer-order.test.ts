@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { PeerOrder, sample, shuffle } from '#node/membership/peer-order.js'
 import { test } from '#tap'
 import { holds } from '../../property.ts'
@@ -42,5 +42,5 @@ test('shuffle and sample neither lose nor duplicate elements', async (t) => {
         .join() === [...list].sort().join()
     )
   })
-  holds(t, 'any list', property)
+  await holds(t, 'any list', property)
 })

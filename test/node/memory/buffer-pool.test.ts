@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { BufferPool } from '#node/memory/buffer-pool.js'
 import { brokenInvariantsOf, withoutPoison } from '#support/self-checks.js'
 import { test } from '#tap'
@@ -46,7 +46,7 @@ test('borrowed buffers never overlap, and the block is whole again when all are 
     for (const buffer of borrowed.values()) pool.give(buffer)
     return pool.borrowedBytes === 0 && pool.take(mebibyte / 4).buffer === first.buffer
   })
-  holds(t, 'a pool under any interleaving', property)
+  await holds(t, 'a pool under any interleaving', property)
 })
 
 test('writer buffers double while they are small, and then grow in fixed steps', async (t) => {

@@ -1,7 +1,7 @@
 /**
  * Tests sessions that share a node's memory accounts. Large commands and values wait for buffers, and small ones never do.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { overdraftsMax, stalledMs } from '#node/memory/account.js'
 import type { Accounts } from '#node/memory/accounts.js'
 import { LoopCounter } from '#node/net/time-slice.js'
@@ -275,7 +275,7 @@ test('with any chunking and read pattern, all commands are answered within the m
     chunks: fc.array(fc.integer({ min: 1, max: 200_000 }), { minLength: 1, maxLength: 20 }),
     turns: fc.array(fc.record({ who: fc.nat(), isReading: fc.boolean() }), { maxLength: 60 }),
   })
-  const property = fc.asyncProperty(script, async ({ lists, chunks, turns }) => {
+  const property = fc.property(script, async ({ lists, chunks, turns }) => {
     const accounts = smallAccounts({ inputBytes: large, outputBytes: large })
     const { handler } = fakeHandler(accounts)
     const sides = lists.map((list, side) => ({
@@ -310,8 +310,7 @@ test('with any chunking and read pattern, all commands are answered within the m
     }
     return isDone() && areUnused(accounts)
   })
-  const details = await fc.check(property, { numRuns: 60 })
-  t.ok(!details.failed, fc.defaultReportMessage(details) ?? '60 runs')
+  await t.resolves(fc.assert(property, { numRuns: 60 }), '60 runs')
 })
 
 test('a frame reader borrows a buffer only for a large partial frame, and returns it', async (t) => {

@@ -4,7 +4,7 @@ import { type AddressInfo, connect } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { selfChecks } from '@ringhold/sdk/internal/protocol'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { pino } from 'pino'
 import { queuedBytesMax } from '#node/memory/sizes.js'
 import { Admission, harmlessWaitMs, queuedMsMax, type RequestHandler, startsPerIteration } from '#node/net/admission.js'
@@ -154,7 +154,7 @@ test('every request leaves the queue at most once, and returns its place, its by
     at: fc.nat(),
   })
   const { failures } = selfChecks
-  const property = fc.asyncProperty(fc.array(step, { maxLength: 60, size: 'max' }), async (steps) => {
+  const property = fc.property(fc.array(step, { maxLength: 60, size: 'max' }), async (steps) => {
     const requests = new Requests()
     const sockets: FakeSocket[] = []
     /** The socket of each request. */

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { NodeEvent } from '#node/observability/event-log.js'
 import { EventLog, retainedMax } from '#node/observability/event-log.js'
 import { test } from '#tap'
@@ -11,7 +11,7 @@ const newLog = (start = 'a') => new EventLog({ node: 'n', start, time: () => 'no
 
 test('since() returns exactly the events after the given ID, in order', async (t) => {
   const batches = fc.array(fc.boolean(), { maxLength: retainedMax })
-  holds(
+  await holds(
     t,
     'no event is missing or repeated',
     fc.property(batches, batches, (before, later) => {

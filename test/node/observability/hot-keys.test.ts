@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { HotKeys, hotKeysMax } from '#node/observability/hot-keys.js'
 import { test } from '#tap'
 import { holds } from '../../property.ts'
@@ -37,7 +37,7 @@ function randomOf(seed: number): () => number {
 
 test('only a key with a large share of the commands is reported, with its approximate rate', async (t) => {
   const runs = fc.record({ seed: fc.integer(), share: fc.integer({ min: 5, max: 90 }) })
-  holds(
+  await holds(
     t,
     'hot keys are found',
     fc.property(runs, ({ seed, share }) => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Keyring, Macs } from '#node/peers/keyring.js'
 import { readSecrets, secretsMax } from '#node/peers/keyring.js'
 import { headersTo } from '#node/peers/replication-protocol.js'
@@ -81,7 +81,7 @@ test('a side that receives a modified handshake header gets no session keys', as
     })
     return !isChanged || (initiatorKeys === undefined && (isResponse || responderKeys === undefined))
   })
-  holds(t, 'a modified header fails authentication', property)
+  await holds(t, 'a modified header fails authentication', property)
 })
 
 test('a replayed handshake gets a proof, but the replayed data fails MAC verification', async (t) => {

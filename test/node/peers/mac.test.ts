@@ -1,5 +1,5 @@
 import { createSecretKey } from 'node:crypto'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { MacSigner, MacVerifier, segmentBytesMax, shortBytesMax } from '#node/peers/mac.js'
 import { RingholdError } from '#sdk/protocol/index.js'
 import { test } from '#tap'
@@ -42,7 +42,7 @@ test('signed writes are verified and returned unchanged, however the network spl
     const { taken, isRefused } = read(ends.map((end, index) => wire.subarray(ends[index - 1] ?? 0, end)))
     return !isRefused && taken.equals(Buffer.concat(written))
   })
-  holds(t, 'writes survive any splitting', property)
+  await holds(t, 'writes survive any splitting', property)
 })
 
 test('a write that spans several 64 KiB segments is verified at any read size', async (t) => {
@@ -85,7 +85,7 @@ test('forged, modified, replayed, dropped, truncated or reordered segments are n
       )
       return taken.equals(unmodified) || (name === 'repeated' && taken.equals(Buffer.concat(written.slice(0, at + 1))))
     })
-    holds(t, name, property)
+    await holds(t, name, property)
   }
 })
 

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { OpenRequests, ringBufferSize } from '#node/replication/open-requests.js'
 import { test } from '#tap'
 import { holds } from '../../property.ts'
@@ -24,5 +24,5 @@ test('the table of open requests behaves like a Map, however long a request stay
       return open.size === map.size && isDeepStrictEqual(open.numbers(), [...map.keys()])
     })
   })
-  holds(t, 'the table matches the Map', isAsMap, 200)
+  await holds(t, 'the table matches the Map', isAsMap, 200)
 })

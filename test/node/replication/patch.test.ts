@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { applySteps, changedRanges, PatchWriter, patchedLength } from '#node/replication/patch.js'
 import { test } from '#tap'
 import { sampledRuns } from '../../sample.ts'
@@ -39,7 +39,7 @@ test('a series of edits becomes one patch, which gives the same bytes in place a
       overwritten.set(value.subarray(ranges[at], ranges[at + 1]), ranges[at])
     return [copied, inPlace, overwritten].every((bytes) => value.equals(bytes.subarray(0, value.length)))
   })
-  t.doesNotThrow(() => fc.assert(property, { numRuns: sampledRuns(1_000) }))
+  await t.resolves(fc.assert(property, { numRuns: sampledRuns(1_000) }))
 })
 
 test('steps that are cut off, overlap or reach beyond their base have no length', async (t) => {

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Key } from '#node/resp/execution/key.js'
 import { test } from '#tap'
 import { holds } from '../../property.ts'
@@ -21,5 +21,5 @@ test('a binary key of any length has the documented stored form', async (t) => {
     const key = new Key('default', bytes, 0, bytes.length)
     return Buffer.from(key.bytes.subarray(key.from, key.to)).toString() === documentedFormOf(bytes)
   }
-  holds(t, 'any bytes', fc.property(fc.uint8Array({ minLength: 1 }), lengths, isDocumented), 200)
+  await holds(t, 'any bytes', fc.property(fc.uint8Array({ minLength: 1 }), lengths, isDocumented), 200)
 })

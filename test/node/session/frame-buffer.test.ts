@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { FrameBuffer } from '#node/session/frame-buffer.js'
 import { FrameReader, FrameWriter } from '#sdk/protocol/index.js'
 import { test } from '#tap'
@@ -22,7 +22,7 @@ const bodies = fc.array(fc.string({ unit: fc.constantFrom('a', 'b', 'c'), maxLen
 })
 
 test('frames are read intact however owned and borrowed chunks are split, and wherever reading pauses', async (t) => {
-  holds(
+  await holds(
     t,
     'borrowed chunks are overwritten as soon as they are returned',
     fc.property(bodies, fc.array(step, { minLength: 1, maxLength: 20 }), (sent, steps) => {

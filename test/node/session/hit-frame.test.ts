@@ -4,7 +4,7 @@
  */
 
 import { FrameWriter, writeOutcome } from '@ringhold/sdk/internal/protocol'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ttlMsLeft } from '#node/replication/hit-sink.js'
 import { HitFrame } from '#node/session/hit-frame.js'
 import type { ByteStore } from '#node/store/byte-store.js'
@@ -28,7 +28,7 @@ const entry = fc.record({
   expiresAt: fc.option(fc.double({ min: 10.5, max: 1e9, noNaN: true }), { nil: undefined }),
 })
 
-test('a hit written through the sink equals the encoded outcome', (t) => {
+test('a hit written through the sink equals the encoded outcome', async (t) => {
   const store = smallStore()
   // Fill the store's content type table, so that further types are stored with their values.
   for (let type = 1; type <= 1_024; type++)
@@ -50,8 +50,7 @@ test('a hit written through the sink equals the encoded outcome', (t) => {
     writeOutcome(encoded, id, { type: 'hit', value, contentType, version, ttlMs: ttlMsLeft(expiresAt, 10) })
     return Buffer.compare(straight.bytes, encoded.bytes) === 0
   })
-  holds(t, 'equal frames', property, 300)
-  t.end()
+  await holds(t, 'equal frames', property, 300)
 
   function fields(length: number) {
     return { value: new Uint8Array(length), version: 1, expiresAt: undefined }

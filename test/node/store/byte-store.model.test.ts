@@ -4,7 +4,7 @@
  * short run reaches them often.
  */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
 import { restBytes } from '#node/store/memory/segments.js'
 import type { Change, Entry, EvictedEntry, KeyLocation, KeyRange, ReadTarget } from '#node/store/store.js'
@@ -464,7 +464,7 @@ function play(limits: Limits, list: readonly Operation[]): Machine {
   return machine
 }
 
-test('with small values, the store loses no entries', (t) => {
+test('with small values, the store loses no entries', async (t) => {
   // This store has one large arena, as in production. The other tests have several small ones.
   withoutPoison(t)
   const property = fc.property(operations(1_000, sizesUpTo(1_024, 10)), (list) => {
@@ -472,11 +472,10 @@ test('with small values, the store loses no entries', (t) => {
     equal(machine.store.evictions, machine.evictedByOrder, 'evictions')
     equal(machine.floored, 0, 'dropped tombstones')
   })
-  holds(t, 'the store matches the reference model', property, sampledRuns(10))
-  t.end()
+  await holds(t, 'the store matches the reference model', property, sampledRuns(10))
 })
 
-test('paging returns every entry that exists throughout, despite writes, drops, evictions and compaction', (t) => {
+test('paging returns every entry that exists throughout, despite writes, drops, evictions and compaction', async (t) => {
   let checked = 0
   const property = fc.property(tinyLimits, operations(1_000, sizesUpTo(8_192, 13)), (limits, list) => {
     const machine = new Machine(limits)
@@ -484,12 +483,11 @@ test('paging returns every entry that exists throughout, despite writes, drops, 
     machine.pageAmid(list.slice(700))
     checked++
   })
-  holds(t, 'pages are complete', property, 15)
+  await holds(t, 'pages are complete', property, 15)
   t.equal(checked, 15)
-  t.end()
 })
 
-test('with tiny limits, reads are correct, every loss is a reported eviction, and shares and limits hold', (t) => {
+test('with tiny limits, reads are correct, every loss is a reported eviction, and shares and limits hold', async (t) => {
   const runs = Number(process.env.STORE_MODEL_RUNS ?? 40)
   const reached = { evictions: 0, compactedBytes: 0, evictionsBesideShares: 0, unstored: 0, floored: 0 }
   const cases = fc.tuple(tinyLimits, fc.constantFrom(1, 5, 30)).chain(([limits, smallPerLarge]) => {
@@ -505,7 +503,6 @@ test('with tiny limits, reads are correct, every loss is a reported eviction, an
     reached.unstored += machine.unstored
     reached.floored += machine.floored
   })
-  holds(t, 'the store matches the reference model, apart from evictions', property, runs)
+  await holds(t, 'the store matches the reference model, apart from evictions', property, runs)
   for (const [name, count] of Object.entries(reached)) t.ok(count > 0, `${name}: ${count}`)
-  t.end()
 })

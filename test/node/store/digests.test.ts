@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { TokenSet } from '#node/replication/token-set.js'
 import { Digests } from '#node/store/digests.js'
 import { test } from '#tap'
@@ -37,5 +37,5 @@ test('the bitmaps of occupied and of changed tokens, and the combined digest, fo
     for (const token of selected) for (const key of keysOf.get(token) ?? []) union.add(0, key, token)
     return JSON.stringify(digests.sumOf(TokenSet.of(selected).bits)) === JSON.stringify(union.of(0))
   })
-  holds(t, 'as in a model', property)
+  await holds(t, 'as in a model', property)
 })

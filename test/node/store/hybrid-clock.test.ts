@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { HybridClock, nodeIdsMax, versionEpochMs, versionMax, versionsPerMs } from '#node/store/hybrid-clock.js'
 import { test } from '#tap'
 import { holds } from '../../property.ts'
@@ -31,7 +31,7 @@ test('each version is higher than all earlier issued and accepted versions, what
     }
     return true
   })
-  holds(t, 'monotone', property)
+  await holds(t, 'monotone', property)
 })
 
 test('nodes with identical clocks never issue the same version', async (t) => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { tokensPerTable } from '#node/store/hash-index.js'
 import { test } from '#tap'
 import { holds } from '../../property.ts'
@@ -33,7 +33,7 @@ test('a listing and a count have exactly the matching keys of the selected token
     size: 'max',
     selector: ({ cache, key, token }) => `${cache} ${key} ${token}`,
   })
-  holds(
+  await holds(
     t,
     'lists and counts match the model',
     fc.property(anyEntries, anySelection, (entries, { tokens, prefix, after, includesStale, max }) => {

@@ -3,7 +3,7 @@
  * reports those evictions.
  */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { ByteStore } from '#node/store/byte-store.js'
 import type { Change, EvictedEntry, KeyLocation } from '#node/store/store.js'
 import { test } from '#tap'
@@ -199,7 +199,7 @@ const change = fc.record({
   isTombstone: fc.boolean(),
 })
 
-test('digests depend only on the contents, not on the order or repetition of changes', (t) => {
+test('digests depend only on the contents, not on the order or repetition of changes', async (t) => {
   const shuffled = fc
     .uniqueArray(change, { minLength: 1, maxLength: 80, selector: ({ key, version }) => key * 100 + version })
     .chain((changes) => fc.tuple(fc.constant(changes), fc.shuffledSubarray(changes, { minLength: changes.length })))
@@ -213,8 +213,7 @@ test('digests depend only on the contents, not on the order or repetition of cha
     }
     return true
   })
-  holds(t, 'equal changes, equal digests', property, sampledRuns(150))
-  t.end()
+  await holds(t, 'equal changes, equal digests', property, sampledRuns(150))
 
   function applyTo(
     store: ByteStore,

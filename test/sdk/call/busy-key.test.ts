@@ -1,7 +1,7 @@
 /** Tests a key that gets more calls than its round trips allow. The node is 20 ms away, and the timeout is 2 s. */
 import { createRequire } from 'node:module'
 import { promisify } from 'node:util'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   expressRateLimitStore,
   fastifyRateLimitStore,
@@ -153,7 +153,7 @@ test('a call fails early only after a timeout, and only if the runs before it us
   const pause = fc.record({ atMs: fc.nat(1_500), ms: fc.nat(800) })
   const load = fc.tuple(fc.array(burst, { minLength: 3, maxLength: 8 }), fc.array(pause, { maxLength: 2 }))
   let earlyFailures = 0
-  for (const [bursts, pauses] of fc.sample(load, { seed, numRuns: sampledRuns(100) })) {
+  for (const [bursts, pauses] of await fc.sample(load, { seed, numRuns: sampledRuns(100) })) {
     const run = await virtualClient({ hedgeAfterMs: 0 })
     const { client, node, time } = run
     for (const { atMs, ms } of pauses) time.after(atMs, () => Object.assign(node, { pausedUntilMs: time.nowMs + ms }))
@@ -208,7 +208,7 @@ test('a busy key keeps completing calls when its round trip becomes five times a
 test('with round trips of 10 to 30 ms, a busy key completes calls, and its limiter denies the rest', async (t) => {
   const run = await withShortBatches({ failOpen: true })
   const limiter = run.client.limiter('api', { limit: 100, periodMs: windowMs })
-  const roundTripsMs = fc.sample(fc.noBias(fc.integer({ min: 10, max: 30 })), { seed, numRuns: 2_000 })
+  const roundTripsMs = await fc.sample(fc.noBias(fc.integer({ min: 10, max: 30 })), { seed, numRuns: 2_000 })
   const flood = offer(run, 2_000, 5, (at) => {
     run.node.roundTripMs = roundTripsMs[at] as number
     return limiter.consume('ada', { cost: 1 + (at % 3) })

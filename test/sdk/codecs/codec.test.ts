@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decode, encode } from '#sdk/codecs/codec.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
 import { test } from '#tap'
@@ -13,8 +13,8 @@ function roundTrip(value: unknown): unknown {
 test('JSON values, strings and bytes survive a round trip', async (t) => {
   const text = fc.string({ unit: 'grapheme' })
   const bytes = fc.uint8Array()
-  const json = fc.jsonValue({ noUnicodeString: false }).filter((value) => !hasMinusZero(value))
-  holds(
+  const json = fc.jsonValue({ stringUnit: 'binary' }).filter((value) => !hasMinusZero(value))
+  await holds(
     t,
     'values',
     fc.property(fc.oneof(text, bytes, json), (value) => isDeepStrictEqual(roundTrip(value), value)),

@@ -1,6 +1,6 @@
 import { inspect, isDeepStrictEqual } from 'node:util'
 import { runInNewContext } from 'node:vm'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { copyOfEncoded, encode } from '#sdk/codecs/codec.js'
 import { typedJson } from '#sdk/index.js'
 import { test } from '#tap'
@@ -40,7 +40,7 @@ const { value: untypedValues } = fc.letrec((tie) => ({
 test('every listed type comes back at any depth, also from the result of toJSON', async (t) => {
   const comesBack = (value: unknown) =>
     isDeepStrictEqual(roundTrip(value), value) && isDeepStrictEqual(roundTrip([model(value)]), [value])
-  holds(t, 'comes back', fc.property(typedValues, comesBack), 2_000)
+  await holds(t, 'comes back', fc.property(typedValues, comesBack), 2_000)
   for (const value of [at, 5n, Float32Array.of(1), new Map(), new Set()]) t.ok(comesBack(value), inspect(value))
   t.ok(isDeepStrictEqual(roundTrip(runInNewContext('[new Date(0), new Map([[1, NaN]])]')), [at, new Map([[1, 0 / 0]])]))
   t.ok(isDeepStrictEqual(roundTrip(Object.assign(new Row(), { at })), { id: 1, at }))
@@ -54,7 +54,7 @@ test('any other value has exactly the bytes of JSON.stringify, and keeps them be
     if (contentType !== 'application/json' || String(bytes) !== text) return false
     return isDeepStrictEqual(roundTrip([value, at]), [...JSON.parse(text), at])
   }
-  holds(t, 'is plain', fc.property(untypedValues, isPlain), 2_000)
+  await holds(t, 'is plain', fc.property(untypedValues, isPlain), 2_000)
 })
 
 test('toJSON is called once, whichever format is chosen', async (t) => {

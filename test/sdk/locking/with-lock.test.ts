@@ -1,6 +1,6 @@
 /** Tests the failure paths of `withLock` in virtual time. integration/locks.test.ts uses real nodes. */
 import { getEventListeners } from 'node:events'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { LockContext, LockOptions } from '#sdk/index.js'
 import { test } from '#tap'
 import { sampledRuns } from '../../sample.ts'
@@ -310,7 +310,7 @@ test('under random faults, a job starts only when every earlier one has ended or
   })
   const faults = fc.array(fault, { minLength: 80, maxLength: 80 })
   const jobs = fc.array(fc.constantFrom(1, 1_000, 5_000), { minLength: 4, maxLength: 4 })
-  const property = fc.asyncProperty(faults, jobs, async (planned, durations) => {
+  const property = fc.property(faults, jobs, async (planned, durations) => {
     const { fleet, client, other } = stage()
     fleet.inject(...planned.map(({ fault, ...delays }) => ({ ...fault, ...delays })))
     const running = new Set<LockContext>()

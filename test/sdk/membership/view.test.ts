@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { compareMembers, isGone, type Member, mergeViews, statuses, type View, winner } from '#sdk/membership/member.js'
 import { test } from '#tap'
 import { holds } from '../../property.ts'
@@ -33,22 +33,22 @@ function same(a: View, b: View): boolean {
 }
 
 test('views form a join-semilattice', async (t) => {
-  holds(
+  await holds(
     t,
     'merging is commutative',
     fc.property(view, view, (a, b) => same(mergeViews(a, b), mergeViews(b, a))),
   )
-  holds(
+  await holds(
     t,
     'merging is associative',
     fc.property(view, view, view, (a, b, c) => same(mergeViews(mergeViews(a, b), c), mergeViews(a, mergeViews(b, c)))),
   )
-  holds(
+  await holds(
     t,
     'merging is idempotent',
     fc.property(view, (a) => same(mergeViews(a, a), a)),
   )
-  holds(
+  await holds(
     t,
     'nothing is lost by merging',
     fc.property(view, view, (a, b) => {
@@ -64,7 +64,7 @@ test('the merged view is the same regardless of the order and repetition of reco
     .chain((records) =>
       fc.tuple(fc.constant(records), fc.shuffledSubarray([...records, ...records], { minLength: 2 * records.length })),
     )
-  holds(
+  await holds(
     t,
     'order and repetition do not matter',
     fc.property(heard, ([once, twice]) => same(viewOf(once), viewOf(twice))),
@@ -76,7 +76,7 @@ test('old gossip never revives a dead member', async (t) => {
     .tuple(member, member)
     .filter(([dead, old]) => isGone(dead.status) && old.incarnation <= dead.incarnation && !isGone(old.status))
     .map(([dead, old]) => [dead, { ...old, name: dead.name }] as const)
-  holds(
+  await holds(
     t,
     'the dead record wins regardless of the other fields',
     fc.property(older, ([dead, old]) => winner(dead, old) === dead && winner(old, dead) === dead),
@@ -86,7 +86,7 @@ test('old gossip never revives a dead member', async (t) => {
 test('member records are totally ordered, and only identical records compare equal', async (t) => {
   const text = ({ urls, ...rest }: Member): string =>
     JSON.stringify([Object.entries(rest).sort(), urls.client, urls.peer])
-  holds(
+  await holds(
     t,
     'antisymmetric, and 0 for equal records only',
     fc.property(member, member, (a, b) => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { InFlightMap } from '#sdk/protocol/index.js'
 import { test } from '#tap'
 import { holds } from '../../property.ts'
@@ -13,7 +13,7 @@ test('a map of entries in flight behaves like a Map across its copies', async (t
       return hasSameValues && map.size === model.size && map.get(key) === model.get(key)
     })
   })
-  holds(t, 'the entries and their order are equal', property, 5)
+  await holds(t, 'the entries and their order are equal', property, 5)
 })
 
 test('an iteration skips an entry that is removed after the map was copied', async (t) => {

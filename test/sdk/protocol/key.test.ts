@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   checkCacheName,
   checkContentType,
@@ -26,7 +26,7 @@ function isUsable(check: (value: unknown) => void, value: unknown, code: string)
 }
 
 test('utf8Length matches Buffer.byteLength, even for lone surrogates', async (t) => {
-  holds(
+  await holds(
     t,
     'lengths',
     fc.property(fc.oneof(text, anyText), (any) => utf8Length(any) === Buffer.byteLength(any)),
@@ -45,7 +45,7 @@ test('a valid key is 1 to 512 bytes of well-formed UTF-8', async (t) => {
       .constantFrom('a', 'é', '€', '😀')
       .chain((unit) => fc.integer({ min: 0, max: 600 }).map((count) => unit.repeat(count))),
   )
-  holds(
+  await holds(
     t,
     'keys',
     fc.property(keys, (key) => isUsable(checkKey, key, 'RINGHOLD_BAD_KEY') === rule(key)),
@@ -135,14 +135,14 @@ test('isUtf8 accepts exactly the bytes that a strict decoder accepts', async (t)
     0xff,
   )
   const bytes = fc.array(byte, { maxLength: 6 }).map((list) => Uint8Array.from(list))
-  holds(
+  await holds(
     t,
     'agrees with TextDecoder',
     fc.property(bytes, (each) => isUtf8(each) === isDecodable(each)),
     20_000,
   )
   const text = fc.string({ unit: 'binary' })
-  holds(
+  await holds(
     t,
     'accepts every encoded string',
     fc.property(text, (each) => isUtf8(new TextEncoder().encode(each))),

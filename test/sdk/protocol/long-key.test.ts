@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { storedKeyOf } from '#sdk/commands.js'
 import { Ringhold, RingholdError, type RingholdPartialError } from '#sdk/index.js'
 import { defaultLimits, utf8Length } from '#sdk/protocol/index.js'
@@ -15,7 +15,7 @@ test('a key of up to 512 bytes is stored unchanged, and a longer one as its pref
   )
   const limits = { ...defaultLimits, keyBytesMax: 80 }
   const key = fc.string({ unit: 'grapheme', minLength: 1, maxLength: 120 })
-  holds(
+  await holds(
     t,
     'stored keys',
     fc.property(key, key, (one, other) => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { hash32, hash32Bytes, hash32Range, tokenOf, tokenOfBytes } from '#sdk/ring/hash.js'
 import { test } from '#tap'
 import { holds } from '../../property.ts'
@@ -36,7 +36,7 @@ test('a string hashes like its UTF-8 bytes, however its characters align with th
   const property = fc.property(fc.string({ unit: 'binary' }), fc.nat(), (text, seed) => {
     return hash32(text, seed) === bytewise(new TextEncoder().encode(text), seed)
   })
-  holds(t, 'equal to the hash of the bytes', property, 2_000)
+  await holds(t, 'equal to the hash of the bytes', property, 2_000)
 })
 
 test('UTF-8 bytes have the same hash and token as the string that they encode', async (t) => {
@@ -51,5 +51,5 @@ test('UTF-8 bytes have the same hash and token as the string that they encode', 
     const isSameHash = hashes.every((hash) => hash === hash32(text, number))
     return isSameHash && tokenOfBytes(bytes, number) === tokenOf(text, number)
   })
-  holds(t, 'equal for text and bytes', property, 2_000)
+  await holds(t, 'equal for text and bytes', property, 2_000)
 })

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { maxMembers, maxWeight, Ring, type RingMember, seedOfFleet, tokenCount, tokenOf } from '#sdk/ring/index.js'
 import { test } from '#tap'
 import { holds } from '../../property.ts'
@@ -144,7 +144,7 @@ test('every token has min(copies, members) distinct owners', async (t) => {
       return owners.length === expected && owners.every((name, at) => names.has(name) && owners.indexOf(name) === at)
     })
   })
-  holds(t, 'distinct owners, all of them members', property, sampledRuns(150))
+  await holds(t, 'distinct owners, all of them members', property, sampledRuns(150))
 })
 
 test('no member coordinates more than 1.05 times its weighted share', async (t) => {
@@ -153,7 +153,7 @@ test('no member coordinates more than 1.05 times its weighted share', async (t) 
     const places = members.reduce((sum, { weight }) => sum + weight, 0)
     return members.every(({ name, weight }) => (tokens.get(name) as number) <= ((tokenCount * weight) / places) * 1.05)
   })
-  holds(t, 'within its share', property, sampledRuns(150))
+  await holds(t, 'within its share', property, sampledRuns(150))
 })
 
 test('the order in which members are listed makes no difference', async (t) => {
@@ -167,7 +167,7 @@ test('the order in which members are listed makes no difference', async (t) => {
       return one.checksum === other.checksum && one.table.every((owner, at) => owner === other.table[at])
     },
   )
-  holds(t, 'the same table and checksum', property, sampledRuns(100))
+  await holds(t, 'the same table and checksum', property, sampledRuns(100))
 })
 
 test('when a member leaves, nearly all other tokens stay where they are', async (t) => {
@@ -183,5 +183,5 @@ test('when a member leaves, nearly all other tokens stay where they are', async 
     }
     return needless <= (tokenCount / all.length) * 0.05
   })
-  holds(t, 'at most 5 % of a share moves needlessly', property, sampledRuns(100))
+  await holds(t, 'at most 5 % of a share moves needlessly', property, sampledRuns(100))
 })

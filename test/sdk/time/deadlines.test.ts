@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { MessageChannel } from 'node:worker_threads'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Alarm, Deadlines, slowItemsPerTick } from '#sdk/time/deadlines.js'
 import { systemRuntime } from '#sdk/time/timers.js'
 import { test } from '#tap'
@@ -23,7 +23,7 @@ test('deadlines of any length and order all fire, and never early', async (t) =>
 })
 
 test('a removed deadline does not fire, and removing it twice or after expiry has no effect', async (t) => {
-  for (const removals of fc.sample(fc.array(fc.nat(19), { maxLength: 30 }), 20)) {
+  for (const removals of await fc.sample(fc.array(fc.nat(19), { maxLength: 30 }), { numRuns: 20 })) {
     const deadlines = new Deadlines(systemRuntime)
     const expired: number[] = []
     const alarms = Array.from({ length: 20 }, (_, index) => new Alarm(() => expired.push(index)))

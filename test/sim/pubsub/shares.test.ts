@@ -1,6 +1,6 @@
 /** Tests that the subscriptions of one access token take neither the time nor the memory of another. */
 import { channelBytesMax, RingholdError } from '@ringhold/sdk/internal/protocol'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Grants } from '#node/pubsub/grants.js'
 import type { Kind } from '#node/pubsub/message.js'
 import { Pattern } from '#node/pubsub/pattern.js'
@@ -149,5 +149,5 @@ test("a pattern's literal parts never rule out a channel that its glob matches",
     const glob = Glob.parse(Buffer.from(pattern, 'latin1')).next().value as Glob
     return new Pattern(pattern).matches(channel) === glob.matches(Buffer.from(channel, 'latin1'))
   }
-  t.doesNotThrow(() => fc.assert(fc.property(textOf('aab\xff**?[]\\'), textOf('aab\xff*'), agrees), { numRuns: 3_000 }))
+  await t.resolves(fc.assert(fc.property(textOf('aab\xff**?[]\\'), textOf('aab\xff*'), agrees), { numRuns: 3_000 }))
 })

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { keepValueTexts, storedOf } from '#node/http/keys/batch-values.js'
 import { test } from '#tap'
 import { holds } from '../../../property.ts'
@@ -51,7 +51,7 @@ test('the source text of each value is found, whatever surrounds it', async (t) 
       return value === null ? !('value' in found) : Buffer.from(storedOf(found).value).toString() === value
     })
   })
-  holds(t, 'JSON values', property, 300)
+  await holds(t, 'JSON values', property, 300)
 })
 
 test('a deeply nested value does not fail its batch', async (t) => {

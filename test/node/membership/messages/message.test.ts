@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { MembershipCore } from '#node/membership/core.js'
 import { MessageBuilder } from '#node/membership/message-builder.js'
 import {
@@ -27,7 +27,7 @@ test('a valid message survives a JSON round trip unchanged', async (t) => {
       JSON.stringify(afterParsing(read), sortKeys) === JSON.stringify(afterParsing(message), sortKeys)
     )
   })
-  holds(t, 'round trip', property)
+  await holds(t, 'round trip', property)
 })
 
 test('arbitrary input is rejected, and parsing never throws', async (t) => {
@@ -37,12 +37,12 @@ test('arbitrary input is rejected, and parsing never throws', async (t) => {
     copy[keys[at % keys.length] ?? 'type'] = junk
     return copy
   })
-  holds(
+  await holds(
     t,
     'junk',
     fc.property(fc.anything(), (junk) => parsePeerMessage(junk) === undefined),
   )
-  holds(
+  await holds(
     t,
     'one corrupted field',
     fc.property(damaged, (copy) => {
@@ -105,12 +105,12 @@ test('unknown properties and __proto__ are dropped from a message', async (t) =>
 })
 
 test('JSON sizes are measured exactly', async (t) => {
-  holds(
+  await holds(
     t,
     'UTF-8',
     fc.property(fc.string({ unit: 'grapheme' }), (text) => utf8Bytes(text) === Buffer.byteLength(text)),
   )
-  holds(
+  await holds(
     t,
     'JSON',
     fc.property(fc.jsonValue(), (value) => jsonBytes(value) === Buffer.byteLength(JSON.stringify(value))),
@@ -119,7 +119,7 @@ test('JSON sizes are measured exactly', async (t) => {
     { member: anyMember, accusers: fc.array(fc.string()), ageMs: fc.nat() },
     { requiredKeys: ['member'] },
   )
-  holds(
+  await holds(
     t,
     'rumours',
     fc.property(update, (one) => updateBytes(one) === Buffer.byteLength(JSON.stringify(one))),
@@ -156,7 +156,7 @@ test('no message exceeds 16 KiB, regardless of the number of members and the cha
     }
     return messages.every((message) => Buffer.byteLength(JSON.stringify(message)) <= messageBytesMax)
   })
-  holds(t, 'gossip and pages', property, 40)
+  await holds(t, 'gossip and pages', property, 40)
 })
 
 test('the pages of a push/pull contain every record exactly once, in order', async (t) => {

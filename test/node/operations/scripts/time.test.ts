@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { MicrosecondClock } from '#node/operations/scripts/time.js'
 import { test } from '#tap'
 
@@ -33,5 +33,5 @@ test('every reading is later than the one before, whatever the wall clock does',
       return Number.isSafeInteger(last) && last > before
     })
   })
-  t.doesNotThrow(() => fc.assert(increases))
+  await t.resolves(fc.assert(increases))
 })

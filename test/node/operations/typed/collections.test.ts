@@ -9,7 +9,7 @@ import {
   tagsMax,
   unpackTags,
 } from '@ringhold/sdk/internal/protocol'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { operate } from '#node/operations/operate.js'
 import { attachOperation } from '#node/operations/typed/commands.js'
 import { NodeCommand } from '#node/replication/node-command.js'
@@ -67,7 +67,7 @@ test('a sorted set that is written and trimmed equals a sorted list, and its ran
       deepStrictEqual(found, [...expected, inRange.length, inRange, sorted.length > 0])
     }
   })
-  t.doesNotThrow(() => fc.assert(property, { numRuns: sampledRuns(500) }))
+  await t.resolves(fc.assert(property, { numRuns: sampledRuns(500) }))
 })
 
 test('a full collection refuses a new element, unless the write also trims it', async (t) => {

@@ -1,6 +1,6 @@
 /** Tests the rate limiter at the coordinator against a token bucket that computes with exact integers. */
 import type { BucketResult, BucketSettings } from '@ringhold/sdk/internal/protocol'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from '#tap'
 import { sampledRuns } from '../../../sample.ts'
 import { TypedKey } from './typed-key.ts'
@@ -80,7 +80,7 @@ test('the limiter gives the results of an exact token bucket, and only an allowe
       outcomes.add(result.allowed)
     }
   })
-  fc.assert(property, { numRuns: sampledRuns(500) })
+  await fc.assert(property, { numRuns: sampledRuns(500) })
   t.equal(outcomes.size, 2, 'some calls were allowed, and some denied')
 })
 

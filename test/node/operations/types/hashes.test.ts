@@ -4,7 +4,7 @@ import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { Ringhold } from '@ringhold/sdk'
 import { hashFieldsMax, hashType, readHashFields, storedHashOf } from '@ringhold/sdk/internal/protocol'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type EntryEdit, readEntry, saveEntry } from '#cli/console/entries.js'
 import type { CacheNode } from '#node/index.js'
 import tap, { test } from '#tap'
@@ -126,7 +126,7 @@ test('any names and values survive the conversion to fields and back', async (t)
     const hash = Buffer.from(items.join(''), 'latin1')
     return hash.equals(storedHashOf(Object.fromEntries(readHashFields(hash) ?? [])))
   })
-  holds(t, 'the bytes are identical', survives)
+  await holds(t, 'the bytes are identical', survives)
 })
 
 test('update keeps a hash a hash, and refuses a result that is not one', async (t) => {

@@ -1,6 +1,6 @@
 /** Tests that a command with many members does little work before it is refused, and that the size check is exact. */
 import { collectionTypes } from '@ringhold/sdk/internal/protocol'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Group } from '#node/operations/groups/group.js'
 import { applyInGroup } from '#node/operations/groups/group-commands.js'
 import { KeyState } from '#node/operations/key-state.js'
@@ -116,5 +116,5 @@ test('commands with many members agree with a sorted list', async () => {
       return agrees([found, ...stored], [known, byName, byScore])
     })
   })
-  fc.assert(property)
+  await fc.assert(property)
 })

@@ -2,7 +2,7 @@
 
 import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { tokenOf } from '@ringhold/sdk/ring'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { KeyLocation } from '#node/store/store.js'
 import { test } from '#tap'
@@ -396,7 +396,7 @@ test('property: two nodes converge on the highest version of each key, and send 
     freq: 3,
   })
   const pairs = fc.array(fc.tuple(held, held), { minLength: 1, maxLength: 60 })
-  holds(
+  await holds(
     t,
     'both nodes hold the same versions',
     fc.property(pairs, fc.integer({ min: 1, max: 30 }), fc.boolean(), (contents, spread, isSynced) => {

@@ -1,6 +1,6 @@
 /** Tests how changes to large values are replicated as patches, and how much of a value a command touches. */
 import { collectionTypes, type Hit, packTags, RingholdError } from '@ringhold/sdk/internal/protocol'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { operate } from '#node/operations/operate.js'
 import { groupType } from '#node/operations/types/values.js'
 import { decodeResult } from '#node/operations/wire/program.js'
@@ -179,7 +179,7 @@ test('commands on large collections and groups give the replies and the bytes of
         )
       })
     })
-    t.doesNotThrow(() => fc.assert(property, { numRuns: sampledRuns(40) }), `${fill[0]}${isGroup ? ' in a group' : ''}`)
+    await t.resolves(fc.assert(property, { numRuns: sampledRuns(40) }), `${fill[0]}${isGroup ? ' in a group' : ''}`)
   }
   t.equal(borrowed.size, 0)
 })
@@ -244,7 +244,7 @@ test('commands on a large value that a client has malformed do the same as on a 
     // From the fifth search on, the names of a group are looked up in a table, which has each name once.
     const repeated = [['a', 'a', 'long'.repeat(400), 'b'], 0] as [string[], 0]
     const searches = [0, 0, 0, 0, 1].map((nth) => ['b', nth] as ['b', 0 | 1])
-    t.doesNotThrow(() => fc.assert(property, { numRuns: sampledRuns(150), examples: [[repeated, searches, 'b']] }))
+    await t.resolves(fc.assert(property, { numRuns: sampledRuns(150), examples: [[repeated, searches, 'b']] }))
   }
   t.equal(a.engine.awaitedBytes, 0)
 })

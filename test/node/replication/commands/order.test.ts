@@ -1,7 +1,7 @@
 /**
  * Tests that commands which one client pipelines to one key have the same results as if it had sent them one at a time.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { dataParts } from '#node/replication/data-parts.js'
 import { NodeCommand } from '#node/replication/node-command.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
@@ -132,5 +132,5 @@ test('commands stay in order at any node while a new node takes over the key', a
     })
     return sent.every(({ box, expected }) => found(box.answer) === expected)
   })
-  holds(t, 'each command sees the result of the preceding ones', isInOrder, sampledRuns(25))
+  await holds(t, 'each command sees the result of the preceding ones', isInOrder, sampledRuns(25))
 })

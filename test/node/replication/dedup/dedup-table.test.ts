@@ -1,5 +1,5 @@
 import assert from 'node:assert'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type DedupEntry, DedupTable, halved } from '#node/replication/dedup/dedup-table.js'
 import { overheadBytes } from '#node/replication/dedup/saved-replies.js'
 import {
@@ -27,7 +27,7 @@ const someClients = fc.constantFrom(1, 2, Number.MAX_SAFE_INTEGER)
 const anyIdempotencyKey = fc.record({ client: someClients, sequence: fc.integer({ min: 1, max: 2_000 }) })
 
 test('the deduplication table returns the outcome of every recent write', async (t) => {
-  holds(
+  await holds(
     t,
     'every write is found',
     fc.property(fc.array(anyIdempotencyKey, { minLength: 300, maxLength: 1_500 }), (idempotencyKeys) => {
@@ -100,7 +100,7 @@ test('the saved reply of an increment is returned unchanged', async (t) => {
     outcomes.add({ ...identity, savedReply: answer }, 7, count.version, 'replaced')
     assert.deepStrictEqual(outcomes.savedReplyOf(outcomes.find(identity)), answer)
   })
-  holds(t, 'increment replies are kept', isKept)
+  await holds(t, 'increment replies are kept', isKept)
   for (let sequence = 1; sequence <= outcomesMax; sequence++) outcomes.add({ client: 9, sequence }, 7, 1, 'created')
   const last = outcomes.find({ client: 9, sequence: outcomesMax })
   t.equal(outcomes.savedReplyOf(last), undefined, 'a write that reuses the slot has no saved reply')
@@ -162,7 +162,7 @@ test('a recorded write is either found or covered by a watermark, even after a s
       for (const identity of idempotencyKeys) assert.ok(table.find(identity) !== 0 || table.mayBeForgotten(identity))
     }
   })
-  holds(t, 'no retry is mistaken for a new write', neverExecutesTwice, 100)
+  await holds(t, 'no retry is mistaken for a new write', neverExecutesTwice, 100)
 })
 
 /**

@@ -1,7 +1,7 @@
 /** Random generators (fast-check arbitraries) for the requests and replies that nodes send to each other. */
 
 import { type ByteCommand, FrameWriter, type Outcome, writeOutcome } from '@ringhold/sdk/internal/protocol'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type DedupEntry, outcomeTypes } from '#node/replication/dedup/dedup-table.js'
 import type { NodeCommand } from '#node/replication/node-command.js'
 import { TokenSet } from '#node/replication/token-set.js'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { largeRequestBytes, type Request } from '#node/operations/wire/request.js'
 import { HttpRequestError, ProtocolError } from '#node/resp/wire/errors.js'
 import { argumentsMax, inlineBytesMax, RequestParser, requestBytesMax } from '#node/resp/wire/parser.js'
@@ -36,14 +36,19 @@ test('requests are parsed the same however the input is split', async (t) => {
   const requests = fc.array(fc.array(fc.string({ unit: byte }), { minLength: 1 }))
   const isKept = (all: string[][], split: number[]) =>
     JSON.stringify(parsed(all.map(encoded).join(''), split)) === JSON.stringify(all)
-  holds(t, 'valid requests', fc.property(requests, sizes, isKept), 200)
+  await holds(t, 'valid requests', fc.property(requests, sizes, isKept), 200)
   const piece = fc.oneof(
     byte,
     fc.constantFrom('*', '$', '\r\n', '\n', '1', '0', '-', '"', "'", '\\', ' ', '*1\r\n$1\r\n'),
   )
   const isStable = (input: string, split: number[]) =>
     JSON.stringify(parsed(input, split)) === JSON.stringify(parsed(input))
-  holds(t, 'any bytes', fc.property(fc.string({ unit: piece, maxLength: 60, size: 'max' }), sizes, isStable), 1_000)
+  await holds(
+    t,
+    'any bytes',
+    fc.property(fc.string({ unit: piece, maxLength: 60, size: 'max' }), sizes, isStable),
+    1_000,
+  )
 })
 
 test('input that arrives before it is parsed stays in order, and one call parses only a part of it', async (t) => {
@@ -118,7 +123,7 @@ test('a large request has a buffer of its own, which can be freed without harmin
     const strings = kept.map((each) => (typeof each === 'string' ? each : wordsOf(each).join()))
     return strings.join() === values.join() && manualBytes() === before
   }
-  holds(t, 'mixed sizes', fc.property(lengths, fc.integer({ min: 1_000, max: 65_536 }), isIntact), 60)
+  await holds(t, 'mixed sizes', fc.property(lengths, fc.integer({ min: 1_000, max: 65_536 }), isIntact), 60)
 })
 
 test('a small request between large ones does not keep their memory alive', async (t) => {

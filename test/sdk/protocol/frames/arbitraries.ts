@@ -1,5 +1,5 @@
 /** fast-check generators for the commands, replies and handshakes of the binary protocol. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   type ByteCommand,
   type Condition,

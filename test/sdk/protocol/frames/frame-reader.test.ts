@@ -1,5 +1,5 @@
 import assert from 'node:assert'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   FrameReader,
   FrameWriter,
@@ -62,7 +62,7 @@ const anyStream = fc.array(fc.oneof(anyCommand, anyOutcome), { minLength: 1, max
 })
 
 test('a stream decodes to the same frames however it is split into chunks', async (t) => {
-  holds(
+  await holds(
     t,
     'the same frames',
     fc.property(anyStream, fc.array(fc.nat(), { maxLength: 20 }), (bytes, offsets) => {
@@ -97,14 +97,14 @@ test('arbitrary bytes are either decoded or rejected with the configured error c
       assert.strictEqual(error.code, 'RINGHOLD_BAD_REQUEST')
     }
   }
-  holds(
+  await holds(
     t,
     'any bytes',
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => refusedOrRead([bytes])),
   )
   // Use a valid length prefix, so that the reader goes on to parse the body.
   const anyPayload = fc.tuple(fc.integer({ min: 0, max: 40 }), fc.uint8Array({ minLength: 6, maxLength: 200 }))
-  holds(
+  await holds(
     t,
     'valid length',
     fc.property(anyPayload, ([type, rest]) => {
@@ -115,7 +115,7 @@ test('arbitrary bytes are either decoded or rejected with the configured error c
       refusedOrRead([bytes])
     }),
   )
-  holds(
+  await holds(
     t,
     'one byte changed',
     fc.property(anyStream, fc.nat(), fc.integer({ min: 0, max: 255 }), (bytes, place, byte) => {
@@ -126,7 +126,7 @@ test('arbitrary bytes are either decoded or rejected with the configured error c
 })
 
 test('finish throws only if the stream ends in the middle of a frame', async (t) => {
-  holds(
+  await holds(
     t,
     'the end of a stream',
     fc.property(anyStream, fc.nat(), (bytes, place) => {

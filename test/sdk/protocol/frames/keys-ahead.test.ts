@@ -11,7 +11,7 @@ import {
   writeCommand,
   writeSignal,
 } from '@ringhold/sdk/internal/protocol'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from '#tap'
 import { holds } from '../../../property.ts'
 
@@ -21,7 +21,7 @@ const command = fc.record({
   key: fc.string({ minLength: 1, maxLength: 20 }),
 })
 
-test('look-ahead returns the keys of the next frames in order, without affecting the reader', (t) => {
+test('look-ahead returns the keys of the next frames in order, without affecting the reader', async (t) => {
   const property = fc.property(fc.array(command, { minLength: 1, maxLength: 80 }), fc.nat(4_000), (commands, cut) => {
     const { reader, chunks, names } = receive(commands, cut)
     const ahead = new KeysAhead()
@@ -58,8 +58,7 @@ test('look-ahead returns the keys of the next frames in order, without affecting
     const wanted = commands.filter(({ type }) => type !== 'ping').map(({ cache, key }) => `${cache} ${key}`)
     return read.join('\n') === wanted.join('\n')
   })
-  holds(t, 'keys ahead', property, 500)
-  t.end()
+  await holds(t, 'keys ahead', property, 500)
 })
 
 test('look-ahead finds every remaining command in the chunk', async (t) => {
@@ -77,7 +76,7 @@ test('look-ahead finds every remaining command in the chunk', async (t) => {
   t.notOk(ahead.keys[1]?.isAllOf(reader))
 })
 
-test('look-ahead tolerates bytes that are not valid frames', (t) => {
+test('look-ahead tolerates bytes that are not valid frames', async (t) => {
   const property = fc.property(fc.uint8Array({ maxLength: 200 }), (junk) => {
     const { reader, chunks, names } = receive([{ type: 'get', cache: 'default', key: 'k' }], 0)
     reader.feed(Buffer.concat([chunks[0] as Uint8Array, junk]))
@@ -86,8 +85,7 @@ test('look-ahead tolerates bytes that are not valid frames', (t) => {
     ahead.visit(reader, names)
     return ahead.frames <= framesAheadMax
   })
-  holds(t, 'no hang, no error', property, 1_000)
-  t.end()
+  await holds(t, 'no hang, no error', property, 1_000)
 })
 
 interface SampleCommand {

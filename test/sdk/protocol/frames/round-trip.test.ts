@@ -1,5 +1,5 @@
 import assert from 'node:assert'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   allCapabilities,
   type ByteCommand,
@@ -39,7 +39,7 @@ function onlyFrame(writer: FrameWriter): FrameReader {
 
 test('every command round-trips with its ID and direct flag', async (t) => {
   const names = new Names()
-  holds(
+  await holds(
     t,
     'every command round-trips',
     fc.property(anyCommand, id, fc.boolean(), (command, number, isDirect) => {
@@ -56,7 +56,7 @@ test('every command round-trips with its ID and direct flag', async (t) => {
 
 test('a write carries its sequence number and deadline when they are given', async (t) => {
   const sending = { id: 7, isDirect: true, sequence: 2 ** 32 - 1, sentMs: 12_345.6, leftMs: 1_999.5 }
-  holds(
+  await holds(
     t,
     'idempotency keys round-trip',
     fc.property(anyCommand, (command) => {
@@ -74,7 +74,7 @@ test('a write carries its sequence number and deadline when they are given', asy
 
 test('string keys and values are encoded as UTF-8', async (t) => {
   const anyText = fc.oneof(fc.string({ unit: 'binary', maxLength: 2_000, size: 'max' }), fc.string({ maxLength: 100 }))
-  holds(
+  await holds(
     t,
     'strings round-trip',
     fc.property(anyKey, anyText, fc.nat(100), (keyText, valueText, before) => {
@@ -98,7 +98,7 @@ test('string keys and values are encoded as UTF-8', async (t) => {
 })
 
 test('every outcome round-trips', async (t) => {
-  holds(
+  await holds(
     t,
     'every outcome',
     fc.property(anyOutcome, id, (outcome, number) => {
@@ -112,7 +112,7 @@ test('every outcome round-trips', async (t) => {
 })
 
 test('a lazily decoded outcome equals the original, and provides its value on demand', async (t) => {
-  holds(
+  await holds(
     t,
     'every outcome',
     fc.property(anyOutcome, id, (outcome, number) => {
@@ -134,7 +134,7 @@ test('a lazily decoded outcome equals the original, and provides its value on de
 })
 
 test('every error round-trips with its code and facts', async (t) => {
-  holds(
+  await holds(
     t,
     'every error',
     fc.property(anyError, (error) => {
@@ -150,7 +150,7 @@ test('every error round-trips with its code and facts', async (t) => {
 })
 
 test('handshake and ring frames round-trip, and extra handshake bytes from a later version are ignored', async (t) => {
-  holds(
+  await holds(
     t,
     'handshakes',
     fc.property(anyHello, (hello) => {
@@ -170,7 +170,7 @@ test('handshake and ring frames round-trip, and extra handshake bytes from a lat
 
 test('interned cache names are never confused with each other', async (t) => {
   const names = new Names()
-  holds(
+  await holds(
     t,
     'names',
     fc.property(fc.array(fc.stringMatching(/^[ab][a-c]{0,2}$/), { maxLength: 50 }), (caches) => {
