@@ -50,8 +50,9 @@ const log = on(createInterface({ input: node.stdout }), 'line')
 /** Resolves with the node's next log entry that has the given message. */
 async function logged(message: string) {
   for (;;) {
-    const [line] = (await log.next()).value
-    const entry = JSON.parse(line)
+    const { done, value } = await log.next()
+    if (done) throw new Error(`The node's log ended without the message "${message}"`)
+    const entry = JSON.parse(value[0])
     if (entry.msg === message) return entry
   }
 }

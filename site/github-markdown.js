@@ -3,7 +3,7 @@
  * and an unclosed tag are errors. It also has other anchors, and gives `{…}` and `<<<` a meaning.
  */
 import { slug } from 'github-slugger'
-import htmlBlock from 'markdown-it/lib/rules_block/html_block.mjs'
+import MarkdownIt from 'markdown-it'
 import { parseFragment, serialize } from 'parse5'
 import { version } from '../scripts/release/contents.js'
 import { isExternal, isPicture, linksIn, sitePathOf, targetOf } from './links.js'
@@ -22,7 +22,7 @@ export function githubMarkdown({ origins, base, repository }) {
   function config(markdown) {
     const { rules } = markdown.renderer
     markdown.disable(['snippet', 'toc'])
-    markdown.block.ruler.at('html_block', htmlBlock, { alt: ['paragraph', 'reference', 'blockquote'] })
+    markdown.block.ruler.at('html_block', htmlBlockRule(), { alt: ['paragraph', 'reference', 'blockquote'] })
     rules.html_block = rules.html_inline = (tokens, at) => tokens[at].content.replace(otherTag, '&lt;')
     rules.code_block = rules.fence
     delete rules.link_open
@@ -49,6 +49,13 @@ export function githubMarkdown({ origins, base, repository }) {
       else address.value = base + sitePathOf(file).replace(/\.md$/, '.html') + (file.endsWith('.md') ? hash : '')
     }
   }
+}
+
+/** Returns markdown-it's own rule for HTML blocks, which VitePress replaces. The package does not export its rules. */
+function htmlBlockRule() {
+  const { ruler } = new MarkdownIt().block
+  ruler.enableOnly('html_block')
+  return ruler.getRules('')[0]
 }
 
 /** Replaces a link with its text, or a picture with its description. */

@@ -1,5 +1,5 @@
 /** Runs the same random operations on an adapter and on its library's own store, and compares all results. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect } from 'vitest'
 
 const yearMs = 365 * 86_400_000

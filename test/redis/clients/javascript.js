@@ -79,14 +79,14 @@ async function connectRedis() {
 }
 
 async function keyvRedis() {
-  const open = (namespace) => new Keyv(new KeyvRedis(url, { throwOnErrors: true }), { namespace, throwOnErrors: true })
+  const open = (namespace) => new Keyv(new KeyvRedis(url, { throwOnErrors: true }), { namespace })
   const [users, pages] = [open('users'), open('pages')]
   await users.set('ada', { name: 'Ada', photo: bytes }, 600_000)
   assert.deepEqual(await users.get('ada'), { name: 'Ada', photo: bytes })
   await pages.setMany(names.map((key) => ({ key, value: key, ttl: 600_000 })))
   assert.deepEqual(await pages.getMany(names), names)
   assert.deepEqual(await pages.hasMany(['item:1', 'absent']), [true, false])
-  assert.equal(await pages.deleteMany(['item:1', 'item:2']), true)
+  assert.deepEqual(await pages.deleteMany(['item:1', 'item:2']), [true, true])
   let count = 0
   for await (const _ of pages.iterator()) count++
   assert.equal(count, names.length - 2)
