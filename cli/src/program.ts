@@ -175,6 +175,8 @@ function usageCodeOf(error: CommanderError, terminal: Terminal): ExitCode {
     .replace(/^error: /, '')
     .replace(/\s*\n\s*/g, ' ')
     .replace(/\.$/, '')
+    // Commander lists surplus arguments, which may be a password or a value.
+    .replace(/^(too many arguments.*? but got \d+):.*/s, '$1')
     // Commander quotes an unknown command or option, which may be a URL.
     .replace(/(?<='[^'\s]*)\w+:\/\/[^']*/g, withoutCredentials)
   terminal.stderr.write(

@@ -8,6 +8,8 @@ test('an invalid command line gives exit code 2 and a one-line error', async (t)
     [['stats', '--jso'], /unknown option '--jso' \(Did you mean --json\?\)/],
     [['get'], /missing required argument 'key'/],
     [['get', 'a', 'b'], /too many arguments/],
+    [['stats', 'redis://default:secret@a:7201'], /Expected 0 arguments but got 1\. Run "ringhold --help"/],
+    [['set', 'a', 'two', 'secret\nlines'], /Expected 2 arguments but got 3\. Run "ringhold --help"/],
     [['fill', 'many'], /integer from 1/],
     [['fill', '0'], /integer from 1/],
     [['up', '--nodes', '101'], /integer from 1 to 100/],
