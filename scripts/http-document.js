@@ -124,7 +124,7 @@ function forGenerators(schema) {
   if (schema.items) result.items = forGenerators(schema.items)
   if (schema.properties) result.properties = mapValues(schema.properties, forGenerators)
   // Generators ignore `patternProperties`, with which TypeBox describes a record.
-  const others = patternProperties?.['^.*$'] ?? schema.additionalProperties
+  const others = patternProperties?.['^[\\s\\S]*$'] ?? schema.additionalProperties
   if (typeof others === 'object') result.additionalProperties = forGenerators(others)
   else if (patternProperties) result.patternProperties = patternProperties
   // A Java client would send an empty list or map for a field that is not set, and most commands refuse those.

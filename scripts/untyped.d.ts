@@ -4,7 +4,6 @@
 // package, so `npm run lint` has the same result before and after.
 declare module 'github-slugger'
 declare module 'markdown-it'
-declare module 'markdown-it/lib/rules_block/html_block.mjs'
 declare module 'next/server'
 declare module 'parse5'
 declare module 'typedoc'
