@@ -91,7 +91,7 @@ async function bundle() {
  */
 function httpWithoutUndici(build) {
   build.onResolve({ filter: /^node:http$/ }, ({ kind, path }) =>
-    kind === 'import-statement' && entry === programs.node.entry ? { path, namespace: 'builtin' } : undefined,
+    kind === 'import-statement' ? { path, namespace: 'builtin' } : undefined,
   )
   build.onLoad({ filter: /./, namespace: 'builtin' }, () => ({
     contents: `export const { createServer, get, METHODS, ServerResponse, STATUS_CODES } = process.getBuiltinModule('node:http')`,
