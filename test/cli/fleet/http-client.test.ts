@@ -57,17 +57,21 @@ test('every spelling of a loopback address counts as one, and no similar name do
 })
 
 test('only requests to other machines use the proxy, and none uses the global fetch', async (t) => {
-  const tunnels: unknown[] = []
-  const proxy = createServer().on('connect', ({ url }, socket) => {
-    tunnels.push(url)
+  const targets: unknown[] = []
+  const proxy = createServer(({ url }, response) => {
+    targets.push(url)
+    response.end('{"isProxied":true}')
+  }).on('connect', ({ url }, socket) => {
+    targets.push(url)
     socket.end('HTTP/1.1 503 Service Unavailable\r\n\r\n')
   })
   // Node.js does the same at start-up with NODE_USE_ENV_PROXY=1.
   setGlobalDispatcher(new ProxyAgent(await urlOf(t, proxy)))
   t.capture(globalThis, 'fetch', () => Promise.reject(new Error('mocked')))
   t.strictSame(await outcomeAt(await urlOf(t, createServer(empty))), {})
-  t.match(await outcomeAt('http://node.test:7001'), /^the proxy responded with status 503; .*NO_PROXY/)
-  t.strictSame(tunnels, ['node.test:7001'])
+  t.strictSame(await outcomeAt('http://node.test:7001'), { isProxied: true })
+  t.match(await outcomeAt('https://node.test:7001'), /^the proxy responded with status 503; .*NO_PROXY/)
+  t.strictSame(targets, ['http://node.test:7001/', 'node.test:7001'])
 })
 
 test('an agent that a preloaded module has installed is used with its options', async (t) => {
