@@ -6,8 +6,7 @@ import { join } from 'node:path'
 import { nodePackage, nodeVersion } from './program-versions.js'
 
 /** Returns the path of the `node` binary for a major version, and installs it from the package `name` if necessary. */
-export function nodeOf(major, name = nodePackage) {
-  const version = nodeVersion(major)
+export function nodeOf(major, name = nodePackage, version = nodeVersion(major)) {
   const caches = process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache')
   const folder = join(caches, 'ringhold-nodes', name === nodePackage ? version : `${version}-${name}`)
   const node = join(folder, 'node_modules', name, name.startsWith('node-win-') ? 'bin/node.exe' : 'bin/node')

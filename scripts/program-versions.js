@@ -26,8 +26,8 @@ export function helmVersion() {
   return isLocked ? JSON.parse(readFileSync(pinsFile, 'utf8')).helm : newestHelmVersion()
 }
 
-export function newestNodeVersion(major) {
-  return highestOf([JSON.parse(outputOf('npm', 'view', `${nodePackage}@${major}`, 'version', '--json'))].flat())
+export function newestNodeVersion(major, name = nodePackage) {
+  return highestOf([JSON.parse(outputOf('npm', 'view', `${name}@${major}`, 'version', '--json'))].flat())
 }
 
 export function newestHelmVersion() {

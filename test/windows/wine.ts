@@ -37,6 +37,8 @@ export class Wine {
   }
 
   constructor() {
+    if (/^wine-[0-8]\./.test(`${spawnSync('wine', ['--version']).stdout}`))
+      throw new Error('Node.js 26 cannot start under Wine 8 or older; install Wine 10, as in Debian 13')
     mkdirSync(this.home)
     execFileSync('wine', ['winecfg', '-v', 'win10'], { env: this.#env, stdio: 'ignore' })
   }
