@@ -17,7 +17,8 @@ for (const transport of ['stream', 'post']) {
       {
         compiled,
         log: join(compiled, `../../.tap/logs/one-address-${transport}.log`),
-        env: { ...process.env, ALL_CASES: '', ONE_ADDRESS: transport },
+        // tap adds --no-warnings to NODE_OPTIONS, which would hide the warning that is checked below.
+        env: { ...process.env, NODE_OPTIONS: '', ALL_CASES: '', ONE_ADDRESS: transport },
         flags: [],
         limits: { stallMs: 110_000, graceMs: 5_000 },
         // The gate runs the tests that need direct routing.
