@@ -22,7 +22,8 @@ updates:
         update-types: ['version-update:semver-major']
       # test/suite/strict-match.ts patches tap's own copy, so change this version together with tap's.
       - dependency-name: '@tapjs/asserts'
-      # Version 1.18.13 saturates large numbers, so scripts would answer unlike Redis. It also needs metered bulk copies.
+      # Version 1.18.13 clamps numbers beyond 32 bits, so some scripts would answer differently from Redis. It also uses
+      # `memory.copy` and `memory.fill`, which our CPU metering rejects.
       - dependency-name: wasmoon-lua5.1
 
   - package-ecosystem: github-actions
