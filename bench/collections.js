@@ -4,8 +4,8 @@
  */
 import { Ringhold } from '@ringhold/sdk'
 import { Redis } from 'ioredis'
-import { giveUp, optionsOf } from '../chaos/dist/options.js'
-import { median } from '../chaos/dist/soak/resources.js'
+import { giveUp, optionsOf } from '../chaos/options.ts'
+import { median } from '../chaos/soak/resources.ts'
 import { startNodes, timeouts } from './nodes.js'
 import { host } from './peers/processes.js'
 

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import http from 'node:http'
 import https from 'node:https'
 import { json } from 'node:stream/consumers'
-import { freePorts } from '../test/support/dist/free-ports.js'
+import { freePorts } from '../test/support/free-ports.ts'
 import { thisBuild } from './peers/builds.js'
 import { host, Servers, start } from './peers/processes.js'
 

@@ -2,15 +2,15 @@
  * `npm run bench -- replication` measures the throughput with two copies against one, and the rate at which a new node
  * is filled. It also checks the calls and the stored entries, and exits with 1 if one of those checks fails.
  */
-import type { Fleet } from '#chaos/fleet.js'
-import type { Operation } from '#chaos/operation.js'
-import { giveUp, optionsOf } from '#chaos/options.js'
-import { percentile } from '#chaos/per-second.js'
-import { runScenario, type Scenario } from '#chaos/scenario.js'
-import { checkFailures, keysOf, wait } from '#chaos/scenarios/steps.js'
-import { median } from '#chaos/soak/resources.js'
-import type { Stage } from '#chaos/stage.js'
-import { patienceMs, until } from '#support/until.js'
+import type { Fleet } from '#chaos/fleet.ts'
+import type { Operation } from '#chaos/operation.ts'
+import { giveUp, optionsOf } from '#chaos/options.ts'
+import { percentile } from '#chaos/per-second.ts'
+import { runScenario, type Scenario } from '#chaos/scenario.ts'
+import { checkFailures, keysOf, wait } from '#chaos/scenarios/steps.ts'
+import { median } from '#chaos/soak/resources.ts'
+import type { Stage } from '#chaos/stage.ts'
+import { patienceMs, until } from '#support/until.ts'
 
 const inFlight = 1_024
 const mebibyte = 1_048_576

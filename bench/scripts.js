@@ -6,8 +6,8 @@
 import '../services/cache-node/dist/runtime/tuning/small-heap.js'
 import { runScript } from '../services/cache-node/dist/operations/lua/runtime.js'
 import { scriptOf } from '../services/cache-node/dist/operations/lua/script.js'
-import { invocationOf } from '../test/dist/node/operations/lua/run.js'
-import { runaways } from '../test/dist/node/operations/lua/runaways.js'
+import { invocationOf } from '../test/node/operations/lua/run.ts'
+import { runaways } from '../test/node/operations/lua/runaways.ts'
 
 const limiter = scriptOf(
   Buffer.from(`local used = redis.call('INCR', KEYS[1])

@@ -11,7 +11,7 @@
 import { once } from 'node:events'
 import { accessSync } from 'node:fs'
 import { Worker } from 'node:worker_threads'
-import type { NodeProcess } from '#support/node-process.js'
+import type { NodeProcess } from '#support/node-process.ts'
 import type { CpuQuota } from './cpu-limit-worker.ts'
 
 /** A clock that stops while a busy machine keeps the processes from using their quota. Any thread can read it. */
@@ -40,7 +40,7 @@ export class CpuLimit {
       isLifted: sharedInteger(),
     }
     this.share = share
-    const worker = new Worker(new URL('./cpu-limit-worker.js', import.meta.url), { workerData: this.#quota })
+    const worker = new Worker(new URL('./cpu-limit-worker.ts', import.meta.url), { workerData: this.#quota })
     this.#enforcing = once(worker, 'exit')
   }
 

@@ -1,10 +1,10 @@
 /** Runs a fleet of real node processes for a chaos scenario, and queries the nodes' statistics and topology. */
 import type { Topology } from '@ringhold/sdk/internal/protocol'
-import { type Balances, leaksOf, loansOf } from '#support/balances.js'
-import { freePorts } from '#support/free-ports.js'
-import { NodeProcess } from '#support/node-process.js'
-import { openTokensFile } from '#support/open-tokens.js'
-import { patienceMs, until } from '#support/until.js'
+import { type Balances, leaksOf, loansOf } from '#support/balances.ts'
+import { freePorts } from '#support/free-ports.ts'
+import { NodeProcess } from '#support/node-process.ts'
+import { openTokensFile } from '#support/open-tokens.ts'
+import { patienceMs, until } from '#support/until.ts'
 import type { Network } from './network.ts'
 
 export interface FleetOptions {

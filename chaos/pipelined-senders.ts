@@ -1,6 +1,6 @@
 /** Sends the requests of a load through the SDK or the Redis port. */
 import { Ringhold, RingholdError } from '@ringhold/sdk'
-import { Connection } from '#support/resp-connection.js'
+import { Connection } from '#support/resp-connection.ts'
 import type { Fleet } from './fleet.ts'
 import { type RequestOutcome, type RequestSender, value } from './request-load.ts'
 

@@ -1,7 +1,7 @@
 /** The context of a running scenario. It owns the fleets and clients, and collects checks and measurements. */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { selfChecks } from '@ringhold/sdk/internal/protocol'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { CpuLimit } from './cpu-limit.ts'
 import { CpuSampler } from './cpu-sampler.ts'
 import { type FailureGroup, failuresOf } from './failures.ts'

@@ -12,7 +12,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { Ringhold } from '@ringhold/sdk'
 import { chromium } from 'playwright-core'
-import { freePorts } from '#support/free-ports.js'
+import { freePorts } from '#support/free-ports.ts'
 
 const folder = fileURLToPath(new URL('../docs/pictures/', import.meta.url))
 const useMs = 120_000

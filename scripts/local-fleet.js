@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { freePorts } from '#support/free-ports.js'
+import { freePorts } from '#support/free-ports.ts'
 
 const launcher = fileURLToPath(new URL('../cli/bin/ringhold.js', import.meta.url))
 const readyWithinMs = 60_000

@@ -9,7 +9,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { testedNodeVersions } from '#node/runtime/tuning/v8-flags.js'
-import { requirePrograms } from '#support/programs.js'
+import { requirePrograms } from '#support/programs.ts'
 import {
   manifestOf,
   npmLockfileOf,
@@ -19,7 +19,7 @@ import {
   pipLockfileOf,
   pipProjects,
   requirementsFileOf,
-} from '../test/dist/lockfiles/projects.js'
+} from '../test/lockfiles/projects.ts'
 import {
   newestGeneratorVersion,
   newestGoVersion,

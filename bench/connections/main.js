@@ -10,8 +10,8 @@
  */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
-import { optionsOf } from '../../chaos/dist/options.js'
-import { until } from '../../test/support/dist/until.js'
+import { optionsOf } from '../../chaos/options.ts'
+import { until } from '../../test/support/until.ts'
 import { getJson, startNodes } from '../nodes.js'
 import { killOnExit } from '../peers/processes.js'
 

@@ -6,7 +6,7 @@
  */
 import { setTimeout } from 'node:timers/promises'
 import { Agent, request } from 'undici'
-import { until } from '../../test/support/dist/until.js'
+import { until } from '../../test/support/until.ts'
 
 const hashCount = 40
 /** Half of the changes go to this many hashes. There are several, so that the paused node is a replica of some. */

@@ -2,7 +2,7 @@
  * A load process for the Redis port. All its clients use one node. An error reply or a closed connection is a problem,
  * because the node must slow the clients down instead.
  */
-import { Connection, ConnectionClosed, itemsOf } from '../../test/support/dist/resp-connection.js'
+import { Connection, ConnectionClosed, itemsOf } from '../../test/support/resp-connection.ts'
 import { runLoad } from './load-process.js'
 import { workloads } from './redis-workloads.js'
 

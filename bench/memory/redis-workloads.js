@@ -1,5 +1,5 @@
 /** What the Redis clients of the memory benchmark send. Each client calls `prepare` once, and then `round` repeatedly. */
-import { itemsOf } from '../../test/support/dist/resp-connection.js'
+import { itemsOf } from '../../test/support/resp-connection.ts'
 import { pausedReplica } from './paused-replica.js'
 
 const times = (length, make) => Array.from({ length }, (_, at) => make(at))

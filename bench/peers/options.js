@@ -1,7 +1,7 @@
 /** The command line of `npm run bench`. */
 import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { giveUp, optionsOf } from '../../chaos/dist/options.js'
+import { giveUp, optionsOf } from '../../chaos/options.ts'
 import { buildOf } from './builds.js'
 import { contestants } from './contestants.js'
 import { sampleValues } from './scenarios.js'

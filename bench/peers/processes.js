@@ -3,7 +3,7 @@ import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'
-import { until } from '../../test/support/dist/until.js'
+import { until } from '../../test/support/until.ts'
 
 export const host = '127.0.0.1'
 

@@ -1,6 +1,6 @@
 /** Starts a Valkey cluster if `valkey-server` is on the PATH, and otherwise a Redis Cluster. */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { freePorts } from '../../test/support/dist/free-ports.js'
+import { freePorts } from '../../test/support/free-ports.ts'
 import { host, isInstalled, Servers, start } from './processes.js'
 
 const slotCount = 16_384

@@ -6,8 +6,8 @@
 
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { freePorts } from '../../test/support/dist/free-ports.js'
-import { until } from '../../test/support/dist/until.js'
+import { freePorts } from '../../test/support/free-ports.ts'
+import { until } from '../../test/support/until.ts'
 import { startNodes } from '../nodes.js'
 import { cpuMsOf, host, isInstalled, start } from './processes.js'
 

@@ -1,8 +1,8 @@
 /** The command line of the read-through benchmark, and the requests that it describes. */
 import { readFileSync } from 'node:fs'
 import { gunzipSync } from 'node:zlib'
-import { giveUp, optionsOf } from '../../chaos/dist/options.js'
-import { random } from '../dist/store/random.js'
+import { giveUp, optionsOf } from '../../chaos/options.ts'
+import { random } from '../store/random.ts'
 import { clients } from './clients.js'
 
 const usage = `npm run bench -- read-through [options]

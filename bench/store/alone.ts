@@ -12,7 +12,7 @@ export async function runIsolated<Name extends keyof Parts>(
   name: Name,
   options: Parameters<Parts[Name]>[0],
 ): Promise<Awaited<ReturnType<Parts[Name]>>> {
-  const path = fileURLToPath(new URL('./part.js', import.meta.url))
+  const path = fileURLToPath(new URL('./part.ts', import.meta.url))
   const child = fork(path, [name, JSON.stringify(options)], { execArgv: ['--expose-gc'] })
   try {
     return (await nextMessage(child)) as Awaited<ReturnType<Parts[Name]>>

@@ -5,7 +5,7 @@
  *       npm run bench -- store --quick         one million entries and short runs
  *       npm run bench -- store --only=memory,flood,pauses,roles     selected parts
  */
-import { giveUp, optionsOf } from '#chaos/options.js'
+import { giveUp, optionsOf } from '#chaos/options.ts'
 import { runIsolated } from './alone.ts'
 import { flood } from './flood.ts'
 

@@ -5,7 +5,7 @@
  */
 import { execFileSync, fork } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { giveUp, optionsOf } from '../../chaos/dist/options.js'
+import { giveUp, optionsOf } from '../../chaos/options.ts'
 import { cpuMsOf, isInstalled, killOnExit, replyOf } from '../peers/processes.js'
 import { redisVersion } from '../peers/redis-cluster.js'
 import { aligned } from '../peers/report.js'

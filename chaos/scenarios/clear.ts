@@ -1,7 +1,7 @@
 /**
  * Clears a cache while one node is partitioned, and checks that the node's old entries do not reappear when it rejoins.
  */
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import type { Scenario } from '../scenario.ts'
 import { keysOf } from './steps.ts'
 

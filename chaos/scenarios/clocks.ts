@@ -6,7 +6,7 @@ import { keysOf, sizeOf, traffic, wait } from './steps.ts'
 
 const entries = 2_000
 const hourMs = 3_600_000
-const preload = [new URL('../../shifted-clock.js', import.meta.url).href]
+const preload = [new URL('../shifted-clock.js', import.meta.url).href]
 const ttlMs = 4_000
 const errorMs = 1_000
 const readEveryMs = 250

@@ -3,7 +3,7 @@
  * restart.
  */
 import type { Ringhold, RingholdError } from '@ringhold/sdk'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import type { Fleet } from '../fleet.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Stage } from '../stage.ts'

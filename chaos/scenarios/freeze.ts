@@ -1,6 +1,6 @@
 /** Pauses a node with SIGSTOP, like a suspended VM. The node resumes with an outdated view of the fleet. */
 import { setTimeout as pause } from 'node:timers/promises'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { getAt, setAt } from '../direct.ts'
 import type { Fleet } from '../fleet.ts'
 import type { Operation } from '../operation.ts'

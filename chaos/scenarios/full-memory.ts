@@ -2,7 +2,7 @@
  * Checks a fleet at its memory limit: anti-entropy repair must not keep restoring evicted entries, and hot keys must
  * survive a node crash.
  */
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import type { Fleet } from '../fleet.ts'
 import type { Scenario } from '../scenario.ts'
 import { keysOf, reportsOf, wait } from './steps.ts'

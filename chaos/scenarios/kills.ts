@@ -1,5 +1,5 @@
 /** Node crash scenarios: one node under load, every node in sequence, and two nodes at once. */
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Stage } from '../stage.ts'
 import { checkFailures, keysOf, sizeOf, traffic, wait } from './steps.ts'

@@ -1,5 +1,5 @@
 /** Publishes 1,000 numbered messages per second while nodes restart or fail. */
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import type { Fleet } from '../fleet.ts'
 import {
   httpListener,

@@ -1,6 +1,6 @@
 /** Interrupts rebalancing to a new node by killing the source or the target, near the start, the middle and the end. */
-import type { NodeProcess } from '#support/node-process.js'
-import { until } from '#support/until.js'
+import type { NodeProcess } from '#support/node-process.ts'
+import { until } from '#support/until.ts'
 import type { Fleet, Report } from '../fleet.ts'
 import type { Operation } from '../operation.ts'
 import type { Scenario } from '../scenario.ts'

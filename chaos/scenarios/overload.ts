@@ -7,8 +7,8 @@
  * therefore chooses the quota that gives the same capacity on every machine. Durations are read from a `QuotaClock`.
  */
 import { setTimeout as pause } from 'node:timers/promises'
-import { freePorts } from '#support/free-ports.js'
-import { patienceMs, until } from '#support/until.js'
+import { freePorts } from '#support/free-ports.ts'
+import { patienceMs, until } from '#support/until.ts'
 import { type CpuLimit, type QuotaClock, stopwatch } from '../cpu-limit.ts'
 import type { Fleet } from '../fleet.ts'
 import { HttpSender } from '../http-sender.ts'

@@ -5,7 +5,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import type { Ringhold, RingholdError } from '@ringhold/sdk'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Random } from '../soak/random.ts'
 import type { Stage } from '../stage.ts'

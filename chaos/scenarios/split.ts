@@ -2,7 +2,7 @@
  * Partitions the fleet in two, writes and deletes on both sides, and checks that the data converges after the partition
  * heals.
  */
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import type { Fleet } from '../fleet.ts'
 import type { Network } from '../network.ts'
 import type { Client, Operation } from '../operation.ts'

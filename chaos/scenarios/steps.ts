@@ -1,7 +1,7 @@
 /** Building blocks for scenarios: test keys, waits, restarts, background load and a check for failed operations. */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Ringhold } from '@ringhold/sdk'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import type { Fleet, Report } from '../fleet.ts'
 import type { OpenLoad, OpenLoadOptions } from '../open-load.ts'
 import type { Client, Operation } from '../operation.ts'

@@ -1,5 +1,5 @@
 /** Runs activities at fixed rates with bounded concurrency, and counts what they complete. */
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 
 export interface Activity {
   /** Activities with the same name are counted together. */

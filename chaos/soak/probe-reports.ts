@@ -1,6 +1,6 @@
 /** The soak test's side of the probe that runs inside each node (probe.ts). */
-import type { NodeProcess } from '#support/node-process.js'
-import { until } from '#support/until.js'
+import type { NodeProcess } from '#support/node-process.ts'
+import { until } from '#support/until.ts'
 import type { AccountName, Collected } from './memory.ts'
 
 /** What a process has observed since it started. */
@@ -12,7 +12,7 @@ export interface ProbeReport {
   collected?: Collected
 }
 
-export const probeUrl = new URL('./probe.js', import.meta.url).href
+export const probeUrl = new URL('./probe.ts', import.meta.url).href
 /** A signal that the node itself does not use. */
 export const collectSignal = 'SIGWINCH'
 /** Marks a report at its end, because the kept part of a node's stderr may begin in the middle of a line. */

@@ -4,7 +4,7 @@
  * random.
  */
 import { errorTable, isErrorCode } from '@ringhold/sdk/internal/protocol'
-import { type Command, itemsOf, type Reply } from '#support/resp-connection.js'
+import { type Command, itemsOf, type Reply } from '#support/resp-connection.ts'
 import type { BasicCache, Entry } from './checked-cache.ts'
 import { type Findings, RetryableReply } from './findings.ts'
 import type { Random } from './random.ts'

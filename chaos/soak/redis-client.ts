@@ -3,7 +3,7 @@
  * When its node stops, the calls in flight have an unknown outcome, and the next call connects to another node.
  */
 import { setTimeout as pause } from 'node:timers/promises'
-import { type Command, Connection, ConnectionClosed, type Reply } from '#support/resp-connection.js'
+import { type Command, Connection, ConnectionClosed, type Reply } from '#support/resp-connection.ts'
 import { UnknownOutcome } from './findings.ts'
 
 /** The node to which a load balancer has sent a new connection. */

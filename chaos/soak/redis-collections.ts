@@ -3,7 +3,7 @@
  * value is split over three fields or members, so the model reports it as corrupt if one is lost or comes from another
  * write. A counter is the field `count` of a hash.
  */
-import { type Command, itemsOf, type Reply } from '#support/resp-connection.js'
+import { type Command, itemsOf, type Reply } from '#support/resp-connection.ts'
 import type { Entry } from './checked-cache.ts'
 import { bytesOf, integerOf, RedisCache, unexpected } from './redis-cache.ts'
 import { scriptCall } from './redis-scripts.ts'

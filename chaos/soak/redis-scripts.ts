@@ -3,7 +3,7 @@
  * has restarted must therefore learn them from the others.
  */
 import { createHash } from 'node:crypto'
-import type { Command } from '#support/resp-connection.js'
+import type { Command } from '#support/resp-connection.ts'
 
 const sources = {
   set: `

@@ -1,6 +1,6 @@
 /** Samples the resident memory (RSS) and the CPU time of the nodes. Takes no samples on systems without /proc. */
 import { readFile } from 'node:fs/promises'
-import type { NodeProcess } from '#support/node-process.js'
+import type { NodeProcess } from '#support/node-process.ts'
 import { tickMs, ticksOf } from '../cpu-sampler.ts'
 
 export interface Sample {

@@ -1,6 +1,6 @@
 /** Restarts and kills nodes as an operator would: one at a time, and only when every entry has two copies. */
 import { setTimeout as pause } from 'node:timers/promises'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import type { Fleet, Report } from '../fleet.ts'
 import type { RedisNode } from './redis-client.ts'
 

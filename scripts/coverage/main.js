@@ -24,7 +24,7 @@ const mergeEveryMs = 1_000
 
 const raw = mkdtempSync(join(tmpdir(), 'ringhold-coverage-'))
 const executed = new ExecutedCode(packages.map((folder) => join(root, folder, 'dist')))
-const runner = spawn(process.execPath, [join(root, 'test/dist/suite/main.js'), ...process.argv.slice(2)], {
+const runner = spawn(process.execPath, [join(root, 'test/suite/main.ts'), ...process.argv.slice(2)], {
   // Node.js passes this variable to every child process, even to one that gets an environment of its own.
   env: { ...process.env, NODE_V8_COVERAGE: raw },
   stdio: 'inherit',

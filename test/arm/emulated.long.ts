@@ -4,14 +4,14 @@ import { once } from 'node:events'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { Ringhold } from '#sdk/index.js'
-import { freePorts } from '#support/free-ports.js'
-import { startProcess } from '#support/node-process.js'
-import { requirePrograms } from '#support/programs.js'
-import { patienceMs, until } from '#support/until.js'
+import { freePorts } from '#support/free-ports.ts'
+import { startProcess } from '#support/node-process.ts'
+import { requirePrograms } from '#support/programs.ts'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 
 requirePrograms('qemu-aarch64')
-const root = resolve(import.meta.dirname, '../../..')
+const root = resolve(import.meta.dirname, '../..')
 const timeout = 5 * patienceMs
 const run = (program: string, args: readonly string[], env = {}) =>
   promisify(execFile)(program, args, { cwd: root, env: { ...process.env, NODE_OPTIONS: '', ...env }, timeout })
@@ -29,7 +29,7 @@ test("the ring's golden vectors hold on arm64", { timeout }, async (t) => {
   t.equal((await run('qemu-aarch64', [...emulated, '--print', 'process.arch'])).stdout, 'arm64\n')
   // Another test of the file starts Node.js itself, which an emulated process cannot do.
   const env = { TAP_GREP: '/^golden ring/', TAP_TIMEOUT: `${timeout / 1_000}` }
-  const { stdout } = await run('qemu-aarch64', [...emulated, 'test/dist/sdk/ring/golden.test.js'], env)
+  const { stdout } = await run('qemu-aarch64', [...emulated, 'test/sdk/ring/golden.test.ts'], env)
   t.match(stdout, /^ok \d+ - golden ring(?!.*SKIP)/m)
   t.notMatch(stdout, /^\s*not ok/m)
 })

@@ -1,7 +1,7 @@
 /** Tests that the console's actions apply to what is on screen, and that its messages say what has happened. */
 import { Ringhold, typedJson } from '@ringhold/sdk'
 import type { Page } from 'playwright-core'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { startFleet } from '../cli/ringhold.ts'
 import { RedisClient } from '../node/resp/redis-client.ts'

@@ -1,6 +1,6 @@
 /** Helpers for running tests in the system's Chromium. */
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import type { Test } from '#tap'
 
 const executablePath = process.env.CHROMIUM ?? '/usr/bin/chromium'

@@ -2,7 +2,7 @@
 import { fileURLToPath } from 'node:url'
 import { Ringhold } from '@ringhold/sdk'
 import type { Page } from 'playwright-core'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { startFleet } from '../cli/ringhold.ts'
 import { startBrowser, withPage } from './browser.ts'
@@ -18,7 +18,7 @@ async function openKey(page: Page, url: string, key: string): Promise<void> {
 }
 
 async function inspect(t: Test, page: Page, name: string): Promise<void> {
-  const path = fileURLToPath(new URL(`../../../.tap/screenshots/${name}.png`, import.meta.url))
+  const path = fileURLToPath(new URL(`../../.tap/screenshots/${name}.png`, import.meta.url))
   await page.screenshot({ path, fullPage: true })
   t.equal(await page.locator('main img').count(), 0, `${name}: markup stays text`)
   await checkView(t, page, name)

@@ -2,7 +2,7 @@
 import { Ringhold } from '@ringhold/sdk'
 import { Ring } from '@ringhold/sdk/ring'
 import type { Page } from 'playwright-core'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { startFleet } from '../cli/ringhold.ts'
 import { RedisClient } from '../node/resp/redis-client.ts'

@@ -2,7 +2,7 @@
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { missSituations, situationMemory } from '../cli/miss-situations.ts'
 import { called, startFleet, stateFolder } from '../cli/ringhold.ts'

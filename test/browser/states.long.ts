@@ -8,14 +8,14 @@ import { Ringhold } from '@ringhold/sdk'
 import type { Page } from 'playwright-core'
 import { makeCertificates } from '#cli/fleet/certificates.js'
 import { startNode } from '#node/index.js'
-import { freePorts } from '#support/free-ports.js'
+import { freePorts } from '#support/free-ports.ts'
 import { type Test, test } from '#tap'
 import { called, startFleet, stateFolder } from '../cli/ringhold.ts'
 import { endNode } from '../node/end-node.ts'
 import { startBrowser, withPage } from './browser.ts'
 import { button, checkView, consoleOf, input, openView, press } from './console-page.ts'
 
-const bin = fileURLToPath(new URL('../../../cli/bin/ringhold.js', import.meta.url))
+const bin = fileURLToPath(new URL('../../cli/bin/ringhold.js', import.meta.url))
 
 const headline = (page: Page, text: string | RegExp) => page.locator('#condition', { hasText: text }).waitFor()
 

@@ -1,8 +1,8 @@
-import type { Operation } from '#chaos/operation.js'
-import { perSecond } from '#chaos/per-second.js'
-import { checkRegisters, countViolations, type ViolationKind } from '#chaos/register-checker.js'
-import { checkSet } from '#chaos/set-checker.js'
-import { Stage } from '#chaos/stage.js'
+import type { Operation } from '#chaos/operation.ts'
+import { perSecond } from '#chaos/per-second.ts'
+import { checkRegisters, countViolations, type ViolationKind } from '#chaos/register-checker.ts'
+import { checkSet } from '#chaos/set-checker.ts'
+import { Stage } from '#chaos/stage.ts'
 import { test } from '#tap'
 
 type Row = [

@@ -1,7 +1,7 @@
 /** Runs the short versions of the `npm run chaos` scenarios as tests. */
 
-import { secondsTableOf } from '#chaos/per-second.js'
-import { runScenario, type Scenario } from '#chaos/scenario.js'
+import { secondsTableOf } from '#chaos/per-second.ts'
+import { runScenario, type Scenario } from '#chaos/scenario.ts'
 import t, { test } from '#tap'
 import { seed } from '../seed.ts'
 

@@ -1,21 +1,21 @@
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import type { Client } from '#chaos/operation.js'
-import type { Scenario } from '#chaos/scenario.js'
-import { scenarios, subjects } from '#chaos/scenarios/index.js'
-import { Stage } from '#chaos/stage.js'
-import { until } from '#support/until.js'
+import type { Client } from '#chaos/operation.ts'
+import type { Scenario } from '#chaos/scenario.ts'
+import { scenarios, subjects } from '#chaos/scenarios/index.ts'
+import { Stage } from '#chaos/stage.ts'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 
 function chaos(env: NodeJS.ProcessEnv, ...words: string[]) {
-  const main = fileURLToPath(new URL('../../../chaos/dist/main.js', import.meta.url))
+  const main = fileURLToPath(new URL('../../chaos/main.ts', import.meta.url))
   return spawnSync(process.execPath, [main, ...words], { env, encoding: 'utf8' })
 }
 
 test('every scenario is listed once', async (t) => {
   const defined: string[] = []
-  for (const file of readdirSync(new URL('../../../chaos/scenarios', import.meta.url))) {
+  for (const file of readdirSync(new URL('../../chaos/scenarios', import.meta.url))) {
     const exported: Partial<Scenario>[] = Object.values(await import(`#chaos/scenarios/${file.replace(/ts$/, 'js')}`))
     for (const { name, play } of exported) if (name !== undefined && play !== undefined) defined.push(name)
   }
@@ -24,7 +24,7 @@ test('every scenario is listed once', async (t) => {
 })
 
 test('the scenarios of each subject run in exactly one long test', async (t) => {
-  const folder = new URL('../../../test/long/faults/', import.meta.url)
+  const folder = new URL('../long/faults/', import.meta.url)
   const played = readdirSync(folder).flatMap(
     (file) => readFileSync(new URL(file, folder), 'utf8').match(/(?<=^testScenarios\(\.\.\.subjects\.)\w+/gm) ?? [],
   )

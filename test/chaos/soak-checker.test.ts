@@ -2,10 +2,10 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import type { Cache } from '@ringhold/sdk'
-import { type Caller, CheckedCache } from '#chaos/soak/checked-cache.js'
-import type { WaitSample } from '#chaos/soak/cpu-waits.js'
-import { Findings, type Retry, RetryableReply } from '#chaos/soak/findings.js'
-import { accountBoundsOf, accountNames, type Collected, type Peaks, steadyPeriodOf } from '#chaos/soak/memory.js'
+import { type Caller, CheckedCache } from '#chaos/soak/checked-cache.ts'
+import type { WaitSample } from '#chaos/soak/cpu-waits.ts'
+import { Findings, type Retry, RetryableReply } from '#chaos/soak/findings.ts'
+import { accountBoundsOf, accountNames, type Collected, type Peaks, steadyPeriodOf } from '#chaos/soak/memory.ts'
 import {
   expiryToleranceMs,
   lateEffectMs,
@@ -13,14 +13,14 @@ import {
   nearCacheLagMs,
   type Result,
   type SoakOperation,
-} from '#chaos/soak/model.js'
-import { lastReportIn, reportSuffix, withoutReports } from '#chaos/soak/probe-reports.js'
-import { Random } from '#chaos/soak/random.js'
-import { RedisCache } from '#chaos/soak/redis-cache.js'
-import { RedisClient } from '#chaos/soak/redis-client.js'
-import type { SoakOptions, SoakResult } from '#chaos/soak/run.js'
-import { decodeValue, encodeValue, valueBytesMax } from '#chaos/soak/values.js'
-import { rowsOf } from '#chaos/soak/verdict.js'
+} from '#chaos/soak/model.ts'
+import { lastReportIn, reportSuffix, withoutReports } from '#chaos/soak/probe-reports.ts'
+import { Random } from '#chaos/soak/random.ts'
+import { RedisCache } from '#chaos/soak/redis-cache.ts'
+import { RedisClient } from '#chaos/soak/redis-client.ts'
+import type { SoakOptions, SoakResult } from '#chaos/soak/run.ts'
+import { decodeValue, encodeValue, valueBytesMax } from '#chaos/soak/values.ts'
+import { rowsOf } from '#chaos/soak/verdict.ts'
 import { test } from '#tap'
 
 /** A model of one key in virtual time, where each clock read advances the time by one millisecond. */

@@ -1,4 +1,4 @@
-import { killOne, playKillOne } from '#chaos/scenarios/kills.js'
+import { killOne, playKillOne } from '#chaos/scenarios/kills.ts'
 import { testScenarios } from './scenario-tests.ts'
 
 // The release run plays the same scenario with the SDK's default timeout.

@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { test } from '#tap'
 import { type Ran, stateFolder } from './ringhold.ts'
 
-const cli = fileURLToPath(new URL('../../../cli/', import.meta.url))
+const cli = fileURLToPath(new URL('../../cli/', import.meta.url))
 const bin = join(cli, 'bin/ringhold.js')
 const read = (path: string): string => readFileSync(join(cli, path), 'utf8')
 const { version, dependencies } = JSON.parse(read('package.json')) as { version: string; dependencies: object }

@@ -1,5 +1,5 @@
 import type { CacheNode } from '#node/index.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { addNode, agree, settle, startFleet } from '../integration/in-process-fleet.ts'
 import { called } from './ringhold.ts'

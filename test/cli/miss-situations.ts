@@ -1,7 +1,7 @@
 /** Four workloads with a low hit ratio, each for another reason. They can all run on one fleet, in this order. */
 import type { MissCause } from '#cli/diagnosis/misses.js'
 import { Ringhold } from '#sdk/index.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 
 /** The value of RINGHOLD_MEMORY for each of the three nodes. */
 export const situationMemory = '16MiB'

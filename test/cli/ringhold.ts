@@ -13,12 +13,12 @@ import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { isAlive } from '#cli/local-fleet/state-folder.js'
 import { run } from '#cli/program.js'
-import { freePorts } from '#support/free-ports.js'
-import { plainNode } from '#support/plain-node.js'
-import { until } from '#support/until.js'
+import { freePorts } from '#support/free-ports.ts'
+import { plainNode } from '#support/plain-node.ts'
+import { until } from '#support/until.ts'
 import type { Test } from '#tap'
 
-const bin = fileURLToPath(new URL('../../../cli/bin/ringhold.js', import.meta.url))
+const bin = fileURLToPath(new URL('../../cli/bin/ringhold.js', import.meta.url))
 
 export interface Ran {
   readonly code: number | null

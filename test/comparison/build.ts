@@ -3,7 +3,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { releasedSimulator, releases } from '../long/released-build.ts'
+import { releasedBuild, releases } from '../long/released-build.ts'
 import { v8Flags } from '../sim/replication/worker-pool.ts'
 import { isSimulated, nameOf, type Row } from './rows.ts'
 import type { Job, Reply } from './worker.ts'
@@ -15,10 +15,10 @@ export interface Build {
   close(): Promise<void>
 }
 
-export const thisCheckout = resolve(import.meta.dirname, '../../..')
+export const thisCheckout = resolve(import.meta.dirname, '../..')
 /** A run counts as hung after this long. */
 const runMsMax = 400_000
-/** The compiled files that determine a release's simulated figures. */
+/** The files that determine a release's simulated figures. */
 const inputs = ['programs', 'rows', 'simulated-run', 'workload', '../sim/random', '../sim/replication/streams']
 
 export function buildAt(folder: string): Build {
@@ -30,7 +30,7 @@ export function buildAt(folder: string): Build {
   // Coverage would slow down the release, whose CPU time is kept for later runs.
   const env = { ...process.env, ...(folder !== thisCheckout && { NODE_V8_COVERAGE: '' }) }
   const start = () =>
-    fork(join(import.meta.dirname, 'worker.js'), [folder], { env, execArgv: [...v8Flags, '--no-warnings'] })
+    fork(join(import.meta.dirname, 'worker.ts'), [folder], { env, execArgv: [...v8Flags, '--no-warnings'] })
       .on('message', (reply: Reply) => waiting.get(reply.id)?.(reply))
       .on('exit', (code, signal) => {
         worker = undefined
@@ -54,10 +54,10 @@ export function buildAt(folder: string): Build {
 
 /** Returns the previous release. Its simulated figures change only with the programs, so they are kept beside it. */
 export async function previousRelease(): Promise<Build> {
-  const folder = await releasedSimulator(releases.previous)
+  const folder = await releasedBuild(releases.previous)
   const build = buildAt(folder)
   const hash = createHash('sha1').update(process.version)
-  for (const name of inputs) hash.update(readFileSync(join(import.meta.dirname, `${name}.js`)))
+  for (const name of inputs) hash.update(readFileSync(join(import.meta.dirname, `${name}.ts`)))
   const kept = join(folder, 'figures', hash.digest('hex'))
   mkdirSync(kept, { recursive: true })
   return {

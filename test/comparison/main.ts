@@ -61,8 +61,8 @@ console.log(`Rows: ${totals.rows}. Runs of each build: ${totals.runs}. Findings:
 process.exit(totals.findings > 0 ? 1 : 0)
 
 function checkoutAt(folder: string): Build {
-  if (existsSync(join(folder, 'test/dist/sim/sdk/sdk-world.js'))) return buildAt(resolve(folder))
-  return exitWith(2, `${folder} has no compiled simulator. Run \`npm ci && npm run build\` there.`)
+  if (existsSync(join(folder, 'sdk/dist/index.js'))) return buildAt(resolve(folder))
+  return exitWith(2, `${folder} is not built. Run \`npm ci && npm run build\` there.`)
 }
 
 function parseOrExit() {

@@ -1,7 +1,7 @@
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { Ringhold } from '@ringhold/sdk'
 import { sessionStore } from '@ringhold/sdk/session'
-import { freePorts } from '#support/free-ports.js'
+import { freePorts } from '#support/free-ports.ts'
 import { test } from '#tap'
 import { sharedFleet } from '../integration/in-process-fleet.ts'
 import { programs } from './programs.ts'

@@ -2,7 +2,7 @@
 
 import { promisify } from 'node:util'
 import type { Cache, Ringhold } from '@ringhold/sdk'
-import { keyed } from '#support/keyed.js'
+import { keyed } from '#support/keyed.ts'
 import { type Client, type Program, patient, type Workload } from './workload.ts'
 
 /** The programs that the simulator can run. */

@@ -24,11 +24,11 @@ const clientsMax = 20
 const segmentBytes = 8_192
 
 export async function runSimulated(build: string, row: Row, seed: number): Promise<Figures> {
-  const load = (file: string) => import(pathToFileURL(join(build, 'test/dist/sim/sdk', file)).href)
-  const { simulate }: typeof import('../sim/sdk/sdk-world.ts') = await load('sdk-world.js')
-  const { TcpConnection }: typeof import('../sim/sdk/tcp.ts') = await load('tcp.js')
-  const { ClientPort }: typeof import('../sim/sdk/client-port.ts') = await load('client-port.js')
-  const { sessionStore } = await load('../../../../sdk/dist/adapters/session.js')
+  const load = (file: string) => import(pathToFileURL(join(build, 'test/sim/sdk', file)).href)
+  const { simulate }: typeof import('../sim/sdk/sdk-world.ts') = await load('sdk-world.ts')
+  const { TcpConnection }: typeof import('../sim/sdk/tcp.ts') = await load('tcp.ts')
+  const { ClientPort }: typeof import('../sim/sdk/client-port.ts') = await load('client-port.ts')
+  const { sessionStore } = await load('../../../sdk/dist/adapters/session.js')
   const latencyMs = oneWayOf(Math.min(row.roundTripMs, peerRoundTripMsMax))
   const restorers: (() => void)[] = []
   let figures: Figures = {}

@@ -1,4 +1,4 @@
-/** The process that runs rows on one build: `node worker.js BUILD`. It gets its jobs from build.ts. */
+/** The process that runs rows on one build: `node worker.ts BUILD`. It gets its jobs from build.ts. */
 import { isSimulated, type Row } from './rows.ts'
 import { runSimulated } from './simulated-run.ts'
 import type { Figures } from './workload.ts'

@@ -5,7 +5,7 @@
 import { execFile } from 'node:child_process'
 import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
-import { requirePrograms } from '#support/programs.js'
+import { requirePrograms } from '#support/programs.ts'
 import { installerEnv, npmInstall, pipInstall } from '../lockfiles/install.ts'
 import { oapiCodegenModules, root } from '../lockfiles/projects.ts'
 

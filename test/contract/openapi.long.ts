@@ -5,7 +5,7 @@
 import { execFile } from 'node:child_process'
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { delimiter, join, resolve } from 'node:path'
+import { delimiter, join } from 'node:path'
 import { lineOf } from '#node/auth/token-list.js'
 import { Ringhold } from '#sdk/index.js'
 import { test } from '#tap'
@@ -14,7 +14,7 @@ import { pipInstall } from '../lockfiles/install.ts'
 import { releasedBuild, releases } from '../long/released-build.ts'
 import { seed } from '../seed.ts'
 
-const sources = resolve(import.meta.dirname, '../../contract')
+const sources = import.meta.dirname
 const token = 'the-access-token-of-this-test'
 
 test('outside tools can use a fleet through its OpenAPI document', async (t) => {

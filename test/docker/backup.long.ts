@@ -1,7 +1,7 @@
 /** Restarts the Compose fleet with the commands in docs/backup.md. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePorts } from '#support/free-ports.js'
+import { freePorts } from '#support/free-ports.ts'
 import { test } from '#tap'
 import { Compose, requireFreePorts } from './compose.ts'
 import { commandsOf, Shell } from './manual.ts'

@@ -4,10 +4,10 @@ import type { Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { isFree } from '#support/free-ports.js'
-import { until } from '#support/until.js'
+import { isFree } from '#support/free-ports.ts'
+import { until } from '#support/until.ts'
 
-const root = fileURLToPath(new URL('../../../', import.meta.url))
+const root = fileURLToPath(new URL('../../', import.meta.url))
 const run = promisify(execFile)
 const outputBytesMax = 16 * 1024 * 1024
 

@@ -6,13 +6,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { makeCertificates } from '#cli/fleet/certificates.js'
 import { newNode } from '#node/start-node.js'
-import { freePorts } from '#support/free-ports.js'
-import { until } from '#support/until.js'
+import { freePorts } from '#support/free-ports.ts'
+import { until } from '#support/until.ts'
 import tap, { test } from '#tap'
 import { addNode } from '../integration/in-process-fleet.ts'
 import { endNode } from '../node/end-node.ts'
 
-const dockerfile = readFileSync(new URL('../../../Dockerfile', import.meta.url), 'utf8').replaceAll('\\\n', '')
+const dockerfile = readFileSync(new URL('../../Dockerfile', import.meta.url), 'utf8').replaceAll('\\\n', '')
 const [program, ...args] = JSON.parse(/^HEALTHCHECK .*?CMD (\[.*\])$/m.exec(dockerfile)?.[1] as string) as string[]
 
 const folder = mkdtempSync(join(tmpdir(), 'ringhold-health-'))

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 
-const root = fileURLToPath(new URL('../../../', import.meta.url))
+const root = fileURLToPath(new URL('../../', import.meta.url))
 
 /** Returns the `sh` code blocks between a heading and the next one. The page's path is relative to docs/. */
 export function commandsOf(page: string, heading: string): string[] {

@@ -3,9 +3,9 @@
  * test/sim/faults.test.ts and test/sim/join.test.ts assert the documented times, in virtual time.
  */
 import type { Topology } from '@ringhold/sdk/internal/protocol'
-import { Fleet } from '#chaos/fleet.js'
-import type { NodeProcess } from '#support/node-process.js'
-import { patienceMs, until } from '#support/until.js'
+import { Fleet } from '#chaos/fleet.ts'
+import type { NodeProcess } from '#support/node-process.ts'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { noneDiesUnderLoad } from './cpu-load.ts'
 

@@ -2,8 +2,8 @@
 import { availableParallelism } from 'node:os'
 import { Worker } from 'node:worker_threads'
 import type { NodeStats } from '@ringhold/cache-node'
-import type { NodeProcess } from '#support/node-process.js'
-import { patienceMs, until } from '#support/until.js'
+import type { NodeProcess } from '#support/node-process.ts'
+import { patienceMs, until } from '#support/until.ts'
 import type { Test } from '#tap'
 
 /** Saturates every CPU core for `loadMs`, and asserts that no node declares another dead. */

@@ -1,12 +1,12 @@
 /** Tests cache stampede protection with separate application processes that miss the same key at the same time. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { Fleet } from '#chaos/fleet.js'
-import { patienceMs, until } from '#support/until.js'
+import { Fleet } from '#chaos/fleet.ts'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import type { Order, Report } from './loader.ts'
 
-const program = fileURLToPath(new URL('loader.js', import.meta.url))
+const program = fileURLToPath(new URL('loader.ts', import.meta.url))
 const processes = 8
 const callers = 25
 /** A caller that waited for a load with these options to time out would make the test hang. */

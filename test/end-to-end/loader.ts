@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { type LoadOptions, Ringhold } from '@ringhold/sdk'
-import { keyed } from '#support/keyed.js'
+import { keyed } from '#support/keyed.ts'
 
 /** The parent's instruction to call `getOrSet` concurrently for one key. */
 export interface Order {

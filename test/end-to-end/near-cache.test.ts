@@ -3,9 +3,9 @@
  * and prints its longest lag. test/sdk/near-cache/invalidation-stream.test.ts asserts the bound, in virtual time.
  */
 import { setTimeout as pause } from 'node:timers/promises'
-import { Fleet } from '#chaos/fleet.js'
+import { Fleet } from '#chaos/fleet.ts'
 import { Ringhold } from '#sdk/index.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { seed } from '../seed.ts'
 import { seededRandom } from '../sim/random.ts'

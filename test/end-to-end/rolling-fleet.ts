@@ -2,9 +2,9 @@
 
 import type { TlsOptions } from '@ringhold/sdk'
 import { Agent, fetch } from 'undici'
-import { freePorts } from '#support/free-ports.js'
-import { type NodeProcess, type NodeProcessOptions, startProcess } from '#support/node-process.js'
-import { until } from '#support/until.js'
+import { freePorts } from '#support/free-ports.ts'
+import { type NodeProcess, type NodeProcessOptions, startProcess } from '#support/node-process.ts'
+import { until } from '#support/until.ts'
 import type { Test } from '#tap'
 
 const size = 3

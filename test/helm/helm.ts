@@ -3,7 +3,7 @@ import { execFile, execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 
-export const root = fileURLToPath(new URL('../../../', import.meta.url))
+export const root = fileURLToPath(new URL('../../', import.meta.url))
 export const chart = `${root}deploy/helm`
 export const helmPath = execFileSync(process.execPath, [`${root}scripts/helm.js`], { encoding: 'utf8' }).trim()
 

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import http from 'node:http'
 import { Ringhold } from '@ringhold/sdk'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { test } from '#tap'
 import { sharedFleet } from './in-process-fleet.ts'
 import { startRelay } from './relays.ts'

@@ -1,7 +1,7 @@
 /** Tests how `getOrSetMany` matches values to keys, and which callers a failed load affects. */
 
 import type { Cache, LoadedValues } from '#sdk/index.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { test } from '#tap'
 import { Ringhold, streamOnly } from './client.ts'
 import { addNode } from './in-process-fleet.ts'

@@ -2,7 +2,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { isDeepStrictEqual } from 'node:util'
 import { limitHeaders, type RingholdError, type RingholdOptions, type StandardSchema } from '#sdk/index.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { directOnly, Ringhold } from './client.ts'
 import { sharedFleet } from './in-process-fleet.ts'

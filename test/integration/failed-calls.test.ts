@@ -1,7 +1,7 @@
 /** Tests that the error of a call says which call it was, and that the application's own errors stay as they are. */
 import { inspect } from 'node:util'
 import { Ringhold, RingholdError, type RingholdOptions, RingholdPartialError } from '#sdk/index.js'
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { virtualClient } from '../sdk/call/virtual-client.ts'
 import { sharedFleet } from './in-process-fleet.ts'

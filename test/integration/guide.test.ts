@@ -1,11 +1,11 @@
 /** Runs the examples of docs/using-the-sdk.md as three servers would. long/examples.long.ts checks what they print. */
 import { readFileSync } from 'node:fs'
 import { limitHeaders, Ringhold, typedJson } from '#sdk/index.js'
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { sharedFleet } from './in-process-fleet.ts'
 
-const guide = readFileSync(new URL('../../../docs/using-the-sdk.md', import.meta.url), 'utf8')
+const guide = readFileSync(new URL('../../docs/using-the-sdk.md', import.meta.url), 'utf8')
 const AsyncFunction = (async () => {}).constructor
 
 /** Returns the example that contains a text, as the body of a function. */

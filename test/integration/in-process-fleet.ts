@@ -1,6 +1,6 @@
 import { type CacheNode, type NodeConfig, startNode } from '#node/index.js'
 import { newNode } from '#node/start-node.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import root, { type Test } from '#tap'
 import { endNode } from '../node/end-node.ts'
 

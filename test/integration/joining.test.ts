@@ -1,8 +1,8 @@
 /** Tests over real connections how a node stays out of a fleet, and how the last node finds a successor. */
 
 import { Ringhold } from '#sdk/index.js'
-import { freePorts } from '#support/free-ports.js'
-import { until } from '#support/until.js'
+import { freePorts } from '#support/free-ports.ts'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { addNode, addWaitingNode, agree } from './in-process-fleet.ts'
 import { startRelay } from './relays.ts'

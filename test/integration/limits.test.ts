@@ -3,7 +3,7 @@
 import { conditionOf } from '#node/http/keys/preconditions.js'
 import type { CacheNode } from '#node/node.js'
 import { conditionVersionsMax } from '#sdk/protocol/index.js'
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import { test } from '#tap'
 import { Ringhold } from './client.ts'
 import { settle, startFleet } from './in-process-fleet.ts'

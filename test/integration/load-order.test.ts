@@ -2,8 +2,8 @@
 
 import * as fc from 'fast-check'
 import type { Cache } from '#sdk/index.js'
-import { keyed } from '#support/keyed.js'
-import { until } from '#support/until.js'
+import { keyed } from '#support/keyed.ts'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { sampledRuns } from '../sample.ts'
 import { Ringhold } from './client.ts'

@@ -2,8 +2,8 @@
 
 import { msgpack } from '#sdk/adapters/msgpack.js'
 import { type LoadOptions, Ringhold, type StandardSchema } from '#sdk/index.js'
-import { keyed } from '#support/keyed.js'
-import { patienceMs } from '#support/until.js'
+import { keyed } from '#support/keyed.ts'
+import { patienceMs } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { sharedFleet } from './in-process-fleet.ts'
 

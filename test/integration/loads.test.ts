@@ -1,8 +1,8 @@
 /** Tests the parts of `getOrSet` and `getOrSetMany` that depend on the load records of real nodes. */
 
 import type { Cache, RingholdError } from '#sdk/index.js'
-import { keyed } from '#support/keyed.js'
-import { until } from '#support/until.js'
+import { keyed } from '#support/keyed.ts'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { Ringhold } from './client.ts'
 import { addNode, agree, settle, startFleet } from './in-process-fleet.ts'

@@ -1,8 +1,8 @@
 /** Tests `withLock` with a real client and real nodes. sdk/locking/with-lock.test.ts has the failure paths. */
 import { once } from 'node:events'
 import { type LockContext, Ringhold, type RingholdOptions, typedJson } from '#sdk/index.js'
-import { freePorts } from '#support/free-ports.js'
-import { patienceMs, until } from '#support/until.js'
+import { freePorts } from '#support/free-ports.ts'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { sharedFleet } from './in-process-fleet.ts'
 

@@ -2,7 +2,7 @@
 
 import type { CacheNode } from '#node/index.js'
 import { Ringhold, type RingholdOptions } from '#sdk/index.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { addNode, agree, settle, sharedFleet } from './in-process-fleet.ts'
 import { inTurn, type Relay, startRelay, type Target } from './relays.ts'

@@ -3,7 +3,7 @@
 import type { CacheNode } from '#node/index.js'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
 import { Ringhold } from '#sdk/index.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { test } from '#tap'
 import { addNode, settle, startFleet } from './in-process-fleet.ts'
 

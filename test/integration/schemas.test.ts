@@ -2,8 +2,8 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Ringhold, RingholdError, type RingholdOptions, type StandardSchema } from '#sdk/index.js'
-import { freePorts } from '#support/free-ports.js'
-import { patienceMs, until } from '#support/until.js'
+import { freePorts } from '#support/free-ports.ts'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { fakeFleet } from '../sdk/fake-fleet.ts'
 import { sharedFleet } from './in-process-fleet.ts'

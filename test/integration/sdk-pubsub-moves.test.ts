@@ -6,7 +6,7 @@ import { promisify } from 'node:util'
 import type { CacheNode } from '#node/index.js'
 import { Ringhold, type RingholdOptions } from '#sdk/index.js'
 import { channelProtocol } from '#sdk/protocol/index.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { addNode, agree, startFleet } from './in-process-fleet.ts'
 

@@ -1,6 +1,6 @@
 /** Tests how values that are kept for stale-while-revalidate appear to commands other than `getOrSet`. */
 
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { Ringhold } from './client.ts'
 import { sharedFleet } from './in-process-fleet.ts'

@@ -12,7 +12,7 @@ import {
   type StandardSchema,
   typedJson,
 } from '#sdk/index.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { testEachTransport } from '../sdk/fake-fleet.ts'
 import { sharedFleet } from './in-process-fleet.ts'

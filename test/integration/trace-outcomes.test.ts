@@ -1,6 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { type CommandTrace, Ringhold } from '#sdk/index.js'
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { sharedFleet } from './in-process-fleet.ts'
 import { startRelay } from './relays.ts'

@@ -1,7 +1,7 @@
 /** Tests that conflicting updates take turns on real nodes. */
 
 import { Ringhold, type RingholdOptions } from '#sdk/index.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { sampledRuns } from '../sample.ts'
 import { sharedFleet } from './in-process-fleet.ts'

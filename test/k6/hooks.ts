@@ -4,5 +4,5 @@ import type { ResolveHook } from 'node:module'
 export const resolve: ResolveHook = (specifier, context, next) => {
   const [, name] = /^k6(?:\/(\w+))?$/.exec(specifier) ?? []
   if (specifier !== 'k6' && name === undefined) return next(specifier, context)
-  return { url: new URL(`${name ?? 'k6'}.js`, import.meta.url).href, shortCircuit: true }
+  return { url: new URL(`${name ?? 'k6'}.ts`, import.meta.url).href, shortCircuit: true }
 }

@@ -26,7 +26,7 @@ const failed = new Rate('http_req_failed')
 const duration = new Trend('http_req_duration')
 const isAnswered = new Int32Array(new SharedArrayBuffer(4))
 const { port1: port, port2: sender } = new MessageChannel()
-const thread = new Worker(new URL('http-sender.js', import.meta.url), {
+const thread = new Worker(new URL('http-sender.ts', import.meta.url), {
   workerData: { port: sender, isAnswered },
   transferList: [sender],
 })

@@ -1,6 +1,6 @@
 /**
- * Runs a k6 script on Node.js with one virtual user and no rate limit, for example `node run.js smoke`. The argument is
- * the name of a compiled script from k6/ or the path of a .js file. This only checks that the script works; use k6
+ * Runs a k6 script on Node.js with one virtual user and no rate limit, for example `node run.ts smoke`. The argument is
+ * the name of a script from k6/ or the path of a .js file. This only checks that the script works; use k6
  * itself for load tests. Settings come from environment variables. Like k6, it exits with code 99 if a threshold fails.
  */
 import { readFileSync } from 'node:fs'
@@ -31,8 +31,8 @@ interface Script {
   readonly handleSummary?: (data: object) => Record<string, string>
 }
 
-const source = new URL('../../../k6/', import.meta.url)
-register('./hooks.js', import.meta.url)
+const source = new URL('../../k6/', import.meta.url)
+register('./hooks.ts', import.meta.url)
 Object.assign(globalThis, {
   __ENV: process.env,
   open: (path: string) => readFileSync(new URL(path, source), 'utf8'),
@@ -49,7 +49,7 @@ const {
   default: iterate,
   teardown,
   handleSummary,
-} = (await import(name.endsWith('.js') ? pathToFileURL(name).href : `./scripts/k6/${name}.js`)) as Script
+} = (await import(name.endsWith('.js') ? pathToFileURL(name).href : new URL(`${name}.ts`, source).href)) as Script
 // k6 passes the result of `setup` to virtual users as JSON.
 const data = JSON.stringify(setup())
 const dataOfUser = JSON.parse(data)

@@ -3,25 +3,16 @@
  * modules.
  */
 import { execFile } from 'node:child_process'
-import { createRequire } from 'node:module'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { Fleet } from '#chaos/fleet.js'
-import { plainNode } from '#support/plain-node.js'
-import { patienceMs } from '#support/until.js'
+import { Fleet } from '#chaos/fleet.ts'
+import { plainNode } from '#support/plain-node.ts'
+import { patienceMs } from '#support/until.ts'
 import { test } from '#tap'
 
 const run = promisify(execFile)
-const root = resolve(import.meta.dirname, '../../..')
-const compiled = join(import.meta.dirname, 'scripts')
-const tsc = createRequire(import.meta.url)
-  .resolve('@typescript/native/package.json')
-  .replace('package.json', 'bin/tsc')
 
 test('all k6 scripts pass against a fleet, including failover with a killed node', async (t) => {
-  const options = ['--noEmit', 'false', '--rewriteRelativeImportExtensions', '--rootDir', root, '--outDir', compiled]
-  // The TypeScript compiler fails to start with the loader hooks that tap adds to child processes.
-  await run('env', [...plainNode, tsc, '-p', join(root, 'k6'), ...options])
   const fleet = await Fleet.start({ size: 3, spare: 0 })
   t.teardown(() => fleet.end())
   const load = { KEYS: '50', RATE: '50', DURATION: '1s', P99_MS: `${patienceMs}`, FACTOR: '2', HOLD_SECONDS: '1' }
@@ -30,7 +21,7 @@ test('all k6 scripts pass against a fleet, including failover with a killed node
     // Kill the last node, so that the first URL in NODES stays reachable.
     if (name === 'failover') setTimeout(() => fleet.kill(2), 500)
     // The runner exits with a non-zero code if a threshold fails, which rejects this promise.
-    const { stdout } = await run('env', [...plainNode, join(import.meta.dirname, 'run.js'), name], { env })
+    const { stdout } = await run('env', [...plainNode, join(import.meta.dirname, 'run.ts'), name], { env })
     t.match(stdout, '✓ dropped_iterations', name)
     if (name === 'soak') t.match(stdout, '✓ ringhold_writes: count>0')
     if (name === 'limiter') t.match(stdout, /allowed +\d\d?\.\d\d %/, 'some requests are denied')

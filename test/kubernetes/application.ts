@@ -1,9 +1,8 @@
 /** Runs the test application of load.ts in a pod named `load`, which also has request.ts. */
-import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import type { Ringhold } from '@ringhold/sdk'
 import { build } from 'esbuild'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { type Namespace, waitOptions } from './kubectl.ts'
 import type { Report } from './load.ts'
 import type { Request, Response } from './request.ts'
@@ -19,7 +18,7 @@ export async function requestFrom(space: Namespace, requests: readonly Request[]
 /** Starts clients in the application's pod, and returns the errors of those that fail. */
 export async function newClientsIn(space: Namespace, count: number, options: ClientOptions): Promise<string[]> {
   const command = ['node', '--input-type=module', '-', JSON.stringify([count, options])]
-  return JSON.parse(await space.pipe(await bundleOf('new-clients.js'), 'exec', '--stdin', 'load', '--', ...command))
+  return JSON.parse(await space.pipe(await bundleOf('new-clients.ts'), 'exec', '--stdin', 'load', '--', ...command))
 }
 
 /** Applies a change to the fleet while the test application is running, and returns the application's report. */
@@ -76,13 +75,13 @@ async function application(options: ClientOptions): Promise<object> {
     volumes: [{ name: 'load', configMap: { name: 'load' } }],
   }
   const metadata = { name: 'load' }
-  const request = readFileSync(new URL('request.js', import.meta.url), 'utf8')
+  const request = await bundleOf('request.ts')
   const items = [
     {
       apiVersion: 'v1',
       kind: 'ConfigMap',
       metadata,
-      data: { 'load.mjs': await bundleOf('load.js'), 'request.mjs': request },
+      data: { 'load.mjs': await bundleOf('load.ts'), 'request.mjs': request },
     },
     { apiVersion: 'v1', kind: 'Pod', metadata, spec },
   ]

@@ -3,7 +3,7 @@
  * load. It has the same requirements as fleet.long.ts.
  */
 
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { commandsOf } from '../docker/manual.ts'
 import { chart } from '../helm/helm.ts'

@@ -5,7 +5,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { configOf } from '#node/config/config.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { commandsOf } from '../docker/manual.ts'
 import { waitOptions } from './kubectl.ts'

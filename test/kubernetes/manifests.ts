@@ -1,6 +1,6 @@
 /** Operates a fleet of deploy/kubernetes on the current cluster, with the commands of its README. */
 import { isOnRing, type TopologyMember } from '#sdk/protocol/index.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { commandsOf, Shell } from '../docker/manual.ts'
 import { changeWithin, Namespace, waitOptions } from './kubectl.ts'
 

@@ -1,6 +1,6 @@
 /** Operates a release of the chart on the current cluster. */
 import { dirname } from 'node:path'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { stretched } from '../docker/machine-load.ts'
 import { Shell } from '../docker/manual.ts'
 import { chart, helm, helmPath } from '../helm/helm.ts'

@@ -3,7 +3,7 @@
  * has the same requirements as fleet.long.ts.
  */
 import { X509Certificate } from 'node:crypto'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { commandsOf, Shell } from '../docker/manual.ts'
 import { requestFrom, underLoad } from './application.ts'

@@ -6,7 +6,7 @@
  */
 import { randomUUID } from 'node:crypto'
 import { configOf } from '#node/config/config.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { stretched } from '../docker/machine-load.ts'
 import { commandsOf } from '../docker/manual.ts'

@@ -6,8 +6,8 @@ import { execFile } from 'node:child_process'
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { requirePrograms } from '#support/programs.js'
-import { patienceMs } from '#support/until.js'
+import { requirePrograms } from '#support/programs.ts'
+import { patienceMs } from '#support/until.ts'
 import {
   manifestOf,
   type NpmLockfile,

@@ -5,13 +5,13 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
-import { plainNode } from '#support/plain-node.js'
-import { until } from '#support/until.js'
+import { plainNode } from '#support/plain-node.ts'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { fleetOf, keysIn, numbered } from '../cli/backup/backup-fleet.ts'
 import { stateFolder } from '../cli/ringhold.ts'
 
-const bin = fileURLToPath(new URL('../../../cli/bin/ringhold.js', import.meta.url))
+const bin = fileURLToPath(new URL('../../cli/bin/ringhold.js', import.meta.url))
 
 /** Resolves when a backup into the folder has written its first block of entries. */
 function whenWriting(folder: string): Promise<unknown> {

@@ -5,11 +5,11 @@ import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
-import { plainNode } from '#support/plain-node.js'
+import { plainNode } from '#support/plain-node.ts'
 import t, { type Test, test } from '#tap'
 
 const run = promisify(execFile)
-const root = resolve(import.meta.dirname, '../../..')
+const root = resolve(import.meta.dirname, '../..')
 const timeout = 300_000
 t.setTimeout(1_800_000)
 

@@ -8,7 +8,7 @@
  */
 import { Ringhold } from '@ringhold/sdk'
 import { Ring, seedOfFleet } from '@ringhold/sdk/ring'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { type FleetUnderTest, startFleet } from '../cli/ringhold.ts'
 

@@ -1,5 +1,5 @@
-import { Fleet } from '#chaos/fleet.js'
-import { patienceMs } from '#support/until.js'
+import { Fleet } from '#chaos/fleet.ts'
+import { patienceMs } from '#support/until.ts'
 import { test } from '#tap'
 import { noneDiesUnderLoad } from '../end-to-end/cpu-load.ts'
 

@@ -2,8 +2,8 @@
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
-import { NodeProcess } from '#support/node-process.js'
-import { until } from '#support/until.js'
+import { NodeProcess } from '#support/node-process.ts'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 
 const [count, batch, messages] = [10_000, 200, 5]

@@ -11,16 +11,16 @@ import { execFile, spawn } from 'node:child_process'
 import { mkdir, readdir, readFile, realpath, rm, writeFile } from 'node:fs/promises'
 import { basename, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { isFree } from '#support/free-ports.js'
-import { plainNode } from '#support/plain-node.js'
-import { requirePrograms } from '#support/programs.js'
-import { patienceMs, until } from '#support/until.js'
+import { isFree } from '#support/free-ports.ts'
+import { plainNode } from '#support/plain-node.ts'
+import { requirePrograms } from '#support/programs.ts'
+import { patienceMs, until } from '#support/until.ts'
 import t, { type Test, test } from '#tap'
 import { stateFolder } from '../cli/ringhold.ts'
 import { npmStart } from './npm-start.ts'
 
 const run = promisify(execFile)
-const root = resolve(import.meta.dirname, '../../..')
+const root = resolve(import.meta.dirname, '../..')
 const blocks = /<!-- runs (as printed|with a client) -->\n```(\w+)\n(.*?)```(?:\n<!-- prints: (.*?) -->)?/gs
 
 /**
@@ -62,7 +62,7 @@ requirePrograms('curl', 'python3', 'redis-cli')
 const readme = (await readFile(join(root, 'README.md'), 'utf8')).replace(/\s+/g, ' ')
 const fleet = await npmStart(t)
 // A program in this folder resolves the SDK in the same way as an application that has installed it.
-const folder = join(root, 'test/dist/examples')
+const folder = join(root, '.tap/examples')
 await mkdir(folder, { recursive: true })
 t.teardown(() => rm(folder, { recursive: true, force: true }))
 

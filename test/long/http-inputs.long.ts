@@ -5,7 +5,7 @@
 import { request as httpRequest, type IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { framesContentType, upgradeProtocol } from '@ringhold/sdk/internal/protocol'
-import { startProcess } from '#support/node-process.js'
+import { startProcess } from '#support/node-process.ts'
 import { test } from '#tap'
 import { releasedNode, releases } from './released-build.ts'
 

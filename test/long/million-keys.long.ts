@@ -4,8 +4,8 @@
  */
 import { readFileSync } from 'node:fs'
 import { Ringhold } from '@ringhold/sdk'
-import { Fleet } from '#chaos/fleet.js'
-import { patienceMs } from '#support/until.js'
+import { Fleet } from '#chaos/fleet.ts'
+import { patienceMs } from '#support/until.ts'
 import { test } from '#tap'
 
 const entries = 1_000_000

@@ -2,12 +2,12 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { resolve } from 'node:path'
-import { freePorts } from '#support/free-ports.js'
-import { until } from '#support/until.js'
+import { freePorts } from '#support/free-ports.ts'
+import { until } from '#support/until.ts'
 import type { Test } from '#tap'
 import { called, fleetPorts, stateFolder } from '../cli/ringhold.ts'
 
-const root = resolve(import.meta.dirname, '../../..')
+const root = resolve(import.meta.dirname, '../..')
 /** Sends Ctrl-C to the shell's process group when its input ends. That also happens if the test's process is killed. */
 const terminal = '{ read -r _; kill -INT 0; } <&0 &'
 

@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { test } from '#tap'
 import { runGroup } from '../suite/run-group.ts'
 
-const compiled = join(import.meta.dirname, '..')
-const source = join(compiled, '../integration')
+const folder = join(import.meta.dirname, '..')
+const source = join(folder, 'integration')
 const files = readdirSync(source)
   .filter((name) => name.endsWith('.test.ts') && readFileSync(join(source, name), 'utf8').includes("'./client.ts'"))
   .map((name) => `integration/${name.slice(0, -'.ts'.length)}`)
@@ -15,8 +15,8 @@ for (const transport of ['stream', 'post']) {
     const { pass, fail, output } = await runGroup(
       { name: `one-address-${transport}`, lane: 'real-time', files },
       {
-        compiled,
-        log: join(compiled, `../../.tap/logs/one-address-${transport}.log`),
+        folder,
+        log: join(folder, `../.tap/logs/one-address-${transport}.log`),
         // tap adds --no-warnings to NODE_OPTIONS, which would hide the warning that is checked below.
         env: { ...process.env, NODE_OPTIONS: '', ALL_CASES: '', ONE_ADDRESS: transport },
         flags: [],

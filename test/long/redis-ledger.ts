@@ -3,11 +3,11 @@
  * key at once. A write that got an error or no reply may have taken effect once or not at all. The keys change every few
  * rounds, so that such a write excuses little.
  */
-import type { Findings } from '#chaos/soak/findings.js'
-import type { Activity } from '#chaos/soak/pacer.js'
-import { withoutErrors } from '#chaos/soak/redis-cache.js'
-import type { Send } from '#chaos/soak/redis-client.js'
-import { type Command, itemsOf } from '#support/resp-connection.js'
+import type { Findings } from '#chaos/soak/findings.ts'
+import type { Activity } from '#chaos/soak/pacer.ts'
+import { withoutErrors } from '#chaos/soak/redis-cache.ts'
+import type { Send } from '#chaos/soak/redis-client.ts'
+import { type Command, itemsOf } from '#support/resp-connection.ts'
 
 interface Write {
   /** Identifies the write. All ids have the same length. */

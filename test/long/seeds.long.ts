@@ -1,8 +1,8 @@
 /** Tests rolling restarts of real nodes under load, with few seeds and with addresses that work only after readiness. */
 import { Ringhold } from '@ringhold/sdk'
-import { freePorts } from '#support/free-ports.js'
-import { type NodeProcess, startProcess } from '#support/node-process.js'
-import { patienceMs, until } from '#support/until.js'
+import { freePorts } from '#support/free-ports.ts'
+import { type NodeProcess, startProcess } from '#support/node-process.ts'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { Application } from '../end-to-end/application.ts'
 import { startRelay } from '../integration/relays.ts'

@@ -1,7 +1,7 @@
 import { connect, type Socket } from 'node:net'
 import { Ringhold } from '#sdk/index.js'
-import { startProcess } from '#support/node-process.js'
-import { patienceMs, until } from '#support/until.js'
+import { startProcess } from '#support/node-process.ts'
+import { patienceMs, until } from '#support/until.ts'
 import { test } from '#tap'
 
 const slowCount = 5_000

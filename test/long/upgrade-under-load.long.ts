@@ -1,6 +1,6 @@
 /** Tests a rolling upgrade from the previous version, with its SDK and the current one. */
 
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import { test } from '#tap'
 import { checkReleasedGossip } from './released-gossip.ts'
 import { checkUpgrade, previousFleet } from './rolling-upgrade.ts'

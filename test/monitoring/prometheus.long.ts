@@ -8,16 +8,16 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { Ringhold } from '@ringhold/sdk'
-import { Fleet } from '#chaos/fleet.js'
+import { Fleet } from '#chaos/fleet.ts'
 import { startNode } from '#node/index.js'
-import { freePorts } from '#support/free-ports.js'
-import { until } from '#support/until.js'
+import { freePorts } from '#support/free-ports.ts'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { endNode } from '../node/end-node.ts'
 import { RedisClient } from '../node/resp/redis-client.ts'
 
 const run = promisify(execFile)
-const deploy = fileURLToPath(new URL('../../../deploy/', import.meta.url))
+const deploy = fileURLToPath(new URL('../../deploy/', import.meta.url))
 const rules = join(deploy, 'prometheus')
 /** The delay of RingholdPubSubGaps, shortened like the scrape interval. */
 const gapDelaySeconds = 2

@@ -4,14 +4,14 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { CacheNode, NodeConfig } from '#node/index.js'
-import { freePorts } from '#support/free-ports.js'
-import { until } from '#support/until.js'
+import { freePorts } from '#support/free-ports.ts'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { called, stateFolder } from '../cli/ringhold.ts'
 import { addNode, addWaitingNode, agree, settle } from '../integration/in-process-fleet.ts'
 import { holdHandovers } from '../node/hold-handovers.ts'
 
-const rules = fileURLToPath(new URL('../../../deploy/prometheus/alerts.yml', import.meta.url))
+const rules = fileURLToPath(new URL('../../deploy/prometheus/alerts.yml', import.meta.url))
 
 /** The text of /metrics by node name. A node that is missing is no target. */
 type Scrape = Readonly<Record<string, string>>

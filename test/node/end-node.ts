@@ -1,7 +1,7 @@
 /** Ends the nodes and accounts of a test, and fails the test if anything stays borrowed. */
 import type { CacheNode } from '#node/index.js'
 import type { Accounts } from '#node/memory/accounts.js'
-import { leaksOf, loansOf } from '#support/balances.js'
+import { leaksOf, loansOf } from '#support/balances.ts'
 
 export function loansIn({ input, output, replication, pool }: Accounts): string[] {
   const accounts = { input: input.usage, output: output.usage, replication: replication.usage }

@@ -24,7 +24,7 @@ test("the README names the SDK's tarball, and its example runs where that is ins
 test("the adapters pass the libraries' own test suites", async (t) => {
   const variables = {
     RELEASED_SDK: join(await releasedBuild(releases.previous), 'sdk/dist'),
-    EVERY_METHOD: join(import.meta.dirname, '../end-to-end/every-method.js'),
+    EVERY_METHOD: join(import.meta.dirname, '../end-to-end/every-method.ts'),
   }
   copyRecipe('socket-io-worker.js', folder.path, 'worker.js')
   copyRecipe('end-other-sessions.ts', folder.path)

@@ -1,7 +1,7 @@
 /** Runs the manual's recipe for Astro's sessions with two real builds. */
 import { join } from 'node:path'
 import { Ringhold } from '#sdk/index.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import t, { test } from '#tap'
 import { FreshFolder } from './fresh-folder.ts'
 import { writePrintedFile } from './printed-files.ts'

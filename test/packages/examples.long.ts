@@ -17,7 +17,7 @@ test('every example prints the output that its comments show', async (t) => {
   const tsc = [`${root}/node_modules/.bin/tsc`, ...strict, '--typeRoots', `${root}/node_modules/@types`]
   t.equal(await folder.run([...tsc, 'opentelemetry.ts']), '', 'it compiles')
   // Run the k6 example on Node.js with the replacement modules in test/k6.
-  const load = await folder.run(['node', join(import.meta.dirname, '../k6/run.js'), 'k6/load.js'])
+  const load = await folder.run(['node', join(import.meta.dirname, '../k6/run.ts'), 'k6/load.js'])
   t.match(load, '✓')
   t.notMatch(load, '✗')
 })

@@ -7,8 +7,8 @@ import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { Ringhold } from '#sdk/index.js'
-import { freePorts } from '#support/free-ports.js'
-import { patienceMs, until } from '#support/until.js'
+import { freePorts } from '#support/free-ports.ts'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { installerEnv, npmInstall } from '../lockfiles/install.ts'
 import { RunningFleet } from '../release/running-fleet.ts'
@@ -16,7 +16,7 @@ import { stubPrograms } from '../release/stub-programs.ts'
 import { printedBy } from './fresh-folder.ts'
 
 const run = promisify(execFile)
-const root = resolve(import.meta.dirname, '../../..')
+const root = resolve(import.meta.dirname, '../..')
 const names = ['@ringhold/sdk', '@ringhold/cache-node', '@ringhold/cli']
 
 /** Creates a temporary directory. */

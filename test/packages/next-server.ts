@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import type { Test } from '#tap'
 
 export interface NextCommand {

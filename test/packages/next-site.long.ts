@@ -5,7 +5,7 @@
 
 import { createTestFleet, type TestFleet } from '#node/testing/test-fleet.js'
 import { Ringhold } from '#sdk/index.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import root, { type Test, test } from '#tap'
 import { FreshFolder } from './fresh-folder.ts'
 import { checksOf, type NextServer, polling } from './next-server.ts'

@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs'
 import { cp, readFile, rm, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { Ringhold } from '#sdk/index.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { FreshFolder, printedBy } from './fresh-folder.ts'
 import { checksOf, type NextServer, nextIn, polling, startServer } from './next-server.ts'
@@ -70,7 +70,7 @@ async function deploy(t: Test, folder: FreshFolder) {
 test("a Next.js application responds alike with the fleet and with Next.js's own cache", async (t) => {
   const folder = await FreshFolder.with(t, 'next')
   const filter = (path: string) => !/(node_modules|package(-lock)?\.json)$/.test(path)
-  await cp(resolve(import.meta.dirname, '../../../examples/next'), folder.path, { recursive: true, filter })
+  await cp(resolve(import.meta.dirname, '../../examples/next'), folder.path, { recursive: true, filter })
   const client = await Ringhold.connect({ nodes: folder.node })
   t.teardown(() => client.close())
   const [pages, components] = [client.cache('example-pages'), client.cache('example-components')]

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync
 import { join } from 'node:path'
 import { createTestFleet } from '#node/testing/test-fleet.js'
 import { Ringhold } from '#sdk/index.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import t, { type Test, test } from '#tap'
 import { root } from '../lockfiles/projects.ts'
 import { FreshFolder } from './fresh-folder.ts'

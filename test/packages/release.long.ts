@@ -6,15 +6,15 @@ import { basename, join, resolve } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { connect } from 'node:tls'
 import { promisify } from 'node:util'
-import { freePorts } from '#support/free-ports.js'
-import { startProcess } from '#support/node-process.js'
-import { patienceMs, until } from '#support/until.js'
+import { freePorts } from '#support/free-ports.ts'
+import { startProcess } from '#support/node-process.ts'
+import { patienceMs, until } from '#support/until.ts'
 import { test } from '#tap'
 import { checkLocked, installerEnv, writeNpmProject } from '../lockfiles/install.ts'
 import { dryStart, settingOf, variablesIn } from '../node/config/systemd-unit.ts'
 import { stubPrograms } from '../release/stub-programs.ts'
 
-const root = resolve(import.meta.dirname, '../../..')
+const root = resolve(import.meta.dirname, '../..')
 const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string }
 const guide = readFileSync(join(root, 'docs/production.md'), 'utf8')
 

@@ -12,8 +12,7 @@ test('the code that each planted bug replaces occurs exactly once in its file', 
 test('each planted bug names a plan or a test file that must pass for every commit', async (t) => {
   for (const { name, caughtBy } of plantedBugs) {
     if (typeof caughtBy !== 'object') t.ok(passingPlans.includes(caughtBy), name)
-    else
-      t.ok(caughtBy.file.endsWith('.test') && existsSync(new URL(`../../${caughtBy.file}.ts`, import.meta.url)), name)
+    else t.ok(caughtBy.file.endsWith('.test') && existsSync(new URL(`../${caughtBy.file}.ts`, import.meta.url)), name)
   }
 })
 

@@ -26,11 +26,11 @@ export interface CatchingTest {
 const misfit = /(Syntax|Reference)Error.*|.* is not (a function|defined)|.* must contain this text exactly once/
 /** How tap, `until` and the runner report that a test has run out of real time, or that its process has ended. */
 const unfinished = /^ *expired: |timed out after \d+ ms waiting|^not ok - (the process|.* hung for) /m
-const flags = [...v8Flags, '--import', new URL('plant.js', import.meta.url).href]
+const flags = [...v8Flags, '--import', new URL('plant.ts', import.meta.url).href]
 
 /** Returns the first of the plans that catches the bug. Throws if the process crashes or hangs, or the bug does not fit. */
 export async function firstCatch(bug: Plant, plans: readonly Plan[]): Promise<Catch | undefined> {
-  const child = spawn(process.execPath, [...flags, pathOf('try-plans.js')], {
+  const child = spawn(process.execPath, [...flags, pathOf('try-plans.ts')], {
     env: envWith(bug),
     stdio: ['pipe', 'pipe', 'inherit', 'pipe'],
   })
@@ -49,7 +49,7 @@ export async function failureOfTest(bug: Plant, test: CatchingTest): Promise<str
   const { output } = await runGroup(
     { name: test.file, files: [test.file], lane: 'real-time' },
     {
-      compiled: pathOf('..'),
+      folder: pathOf('..'),
       log: join(folder, 'log'),
       env: { ...envWith(bug), TAP_GREP: `/${pattern}/`, TAP_BAIL: '1', TAP_TIMEOUT: '0' },
       flags,

@@ -1,7 +1,7 @@
 /** Deploys a fleet on the model that its argument names, redeploys and shrinks it under load, and prints a report. */
 import { setTimeout as pause } from 'node:timers/promises'
 import { Ringhold } from '#sdk/index.js'
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import { statusWithoutSecret } from '../node/peers/without-secret.ts'
 import { Ecs } from './ecs.ts'
 import { Fly } from './fly.ts'

@@ -7,7 +7,7 @@ import { once } from 'node:events'
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 
 export type Variables = Readonly<Record<string, string>>
 export type NameRecord = readonly [address: string, name: string]

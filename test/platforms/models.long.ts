@@ -6,7 +6,7 @@ for (const platform of ['ecs', 'fly']) {
   test(`on ${platform}, a redeployment and the removal of a node fail no call and lose no entry`, {
     timeout,
   }, async (t) => {
-    const { calls, ...report } = await runSandboxed<LifeCycleReport>('life-cycle.js', platform)
+    const { calls, ...report } = await runSandboxed<LifeCycleReport>('life-cycle.ts', platform)
     t.ok(calls > 1_000, `${calls} calls succeeded`)
     t.strictSame(report, {
       failures: [],

@@ -2,10 +2,10 @@
 import { execFile } from 'node:child_process'
 import { dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { requirePrograms } from '#support/programs.js'
-import { patienceMs } from '#support/until.js'
+import { requirePrograms } from '#support/programs.ts'
+import { patienceMs } from '#support/until.ts'
 
-export const root = resolve(import.meta.dirname, '../../..')
+export const root = resolve(import.meta.dirname, '../..')
 export const sandboxTimeoutMs = 5 * patienceMs
 
 const run = promisify(execFile)

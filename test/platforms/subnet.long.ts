@@ -9,7 +9,7 @@ const tls = {
 }
 
 function start(RINGHOLD_ADVERTISE_SUBNET: string, others: object): Promise<InterfacesReport> {
-  return runSandboxed('two-interfaces.js', JSON.stringify({ RINGHOLD_ADVERTISE_SUBNET, ...others }))
+  return runSandboxed('two-interfaces.ts', JSON.stringify({ RINGHOLD_ADVERTISE_SUBNET, ...others }))
 }
 
 test('nodes with the same variables form a fleet at their addresses in the range', { timeout }, async (t) => {

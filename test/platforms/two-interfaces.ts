@@ -4,8 +4,8 @@
  */
 import { readFileSync } from 'node:fs'
 import { Ringhold } from '#sdk/index.js'
-import { openTokensFile } from '#support/open-tokens.js'
-import { patienceMs, until } from '#support/until.js'
+import { openTokensFile } from '#support/open-tokens.ts'
+import { patienceMs, until } from '#support/until.ts'
 import { Bridge, cli, type Machine, type Variables } from './machines.ts'
 
 export interface InterfacesReport {

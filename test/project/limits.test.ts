@@ -5,7 +5,7 @@ import ts from 'typescript'
 import { test } from '#tap'
 import { tuningConstants, userLimits } from './limits-inventory.ts'
 
-const root = new URL('../../../', import.meta.url)
+const root = new URL('../../', import.meta.url)
 const nodeSources = 'services/cache-node/src/'
 const units: Readonly<Record<string, number>> = {
   '': 1,

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { test } from '#tap'
 
-const root = resolve(import.meta.dirname, '../../..')
+const root = resolve(import.meta.dirname, '../..')
 const products = ['sdk/src', 'services/cache-node/src', 'cli/src']
 const read = (path: string): string => readFileSync(join(root, path), 'utf8')
 

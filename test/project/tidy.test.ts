@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
 import { test } from '#tap'
 
-const root = fileURLToPath(new URL('../../../', import.meta.url))
+const root = fileURLToPath(new URL('../../', import.meta.url))
 const packages = ['sdk/src', 'services/cache-node/src', 'cli/src', 'chaos']
 /** Packages whose folders must not import each other cyclically. `sdkLayers` is stricter for the SDK. */
 const layered = new Set(['services/cache-node/src'])

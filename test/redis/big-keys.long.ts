@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { requirePrograms } from '#support/programs.js'
+import { requirePrograms } from '#support/programs.ts'
 import { test } from '#tap'
 import { RedisClient } from '../node/resp/redis-client.ts'
 import { replicated, startNodes } from './servers.ts'

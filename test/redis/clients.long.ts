@@ -9,9 +9,9 @@ import { promisify } from 'node:util'
 import { makeCertificates } from '#cli/fleet/certificates.js'
 import { lineOf } from '#node/auth/token-list.js'
 import { Ringhold } from '#sdk/index.js'
-import { startProcess } from '#support/node-process.js'
-import { requirePrograms } from '#support/programs.js'
-import { patienceMs, until } from '#support/until.js'
+import { startProcess } from '#support/node-process.ts'
+import { requirePrograms } from '#support/programs.ts'
+import { patienceMs, until } from '#support/until.ts'
 import t, { type Test, test } from '#tap'
 import { startFleet, stateFolder } from '../cli/ringhold.ts'
 import { npmInstall, pipInstall } from '../lockfiles/install.ts'
@@ -32,7 +32,7 @@ async function run(...words: readonly string[]): Promise<string> {
 }
 
 requirePrograms('redis-cli', 'redis-benchmark')
-await cp(resolve(import.meta.dirname, '../../redis/clients'), folder, { recursive: true })
+await cp(resolve(import.meta.dirname, 'clients'), folder, { recursive: true })
 await Promise.all([
   npmInstall('redis-clients', folder, ['--ignore-scripts']),
   pipInstall('redis-clients', folder),

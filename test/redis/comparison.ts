@@ -1,6 +1,6 @@
 /** Sends the same commands to a node and to Redis, and throws at the first reply that differs. */
 import { isDeepStrictEqual } from 'node:util'
-import { type Command, type Connection, itemsOf, type Reply } from '#support/resp-connection.js'
+import { type Command, type Connection, itemsOf, type Reply } from '#support/resp-connection.ts'
 
 /** Parts of error messages that client libraries look for. They belong to an error's class, as its first word does. */
 const errorPhrases =

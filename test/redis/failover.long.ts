@@ -4,9 +4,9 @@
  */
 
 import { Ringhold } from '#sdk/index.js'
-import { startProcess } from '#support/node-process.js'
-import { Connection, type Reply } from '#support/resp-connection.js'
-import { until } from '#support/until.js'
+import { startProcess } from '#support/node-process.ts'
+import { Connection, type Reply } from '#support/resp-connection.ts'
+import { until } from '#support/until.ts'
 import t, { type Test, test } from '#tap'
 import { RedisClient } from '../node/resp/redis-client.ts'
 import { type RespNode, replicated, startNodes } from './servers.ts'

@@ -7,10 +7,10 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { lineOf } from '#node/auth/token-list.js'
 import type { Unreadiness } from '#node/observability/health.js'
-import { freePorts } from '#support/free-ports.js'
-import { requirePrograms } from '#support/programs.js'
-import { Connection, type Reply } from '#support/resp-connection.js'
-import { until } from '#support/until.js'
+import { freePorts } from '#support/free-ports.ts'
+import { requirePrograms } from '#support/programs.ts'
+import { Connection, type Reply } from '#support/resp-connection.ts'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { stateFolder } from '../cli/ringhold.ts'
 import { addNode } from '../integration/in-process-fleet.ts'
@@ -21,7 +21,7 @@ import { replicated, startNodes } from './servers.ts'
 async function startHaproxy(t: Test, ports: readonly number[], env: Record<string, string> = {}) {
   const [port = 0] = await freePorts(1)
   const [file = '', socket = ''] = ['haproxy.cfg', 'stats'].map((name) => join(stateFolder(t), name))
-  const config = readFileSync(new URL('../../../deploy/haproxy.cfg', import.meta.url), 'utf8')
+  const config = readFileSync(new URL('../../deploy/haproxy.cfg', import.meta.url), 'utf8')
     .replace(/bind \S+/, `bind 127.0.0.1:${port}`)
     .replace(/(server node-(\d)) \S+/g, (_, server, number) => `${server} 127.0.0.1:${ports[number - 1]}`)
   writeFileSync(file, `global\n  stats socket ${socket}\n${config}`)

@@ -4,8 +4,8 @@
  */
 import { deepStrictEqual } from 'node:assert'
 import * as fc from 'fast-check'
-import { type Command, parse, type Reply } from '#support/resp-connection.js'
-import { until } from '#support/until.js'
+import { type Command, parse, type Reply } from '#support/resp-connection.ts'
+import { until } from '#support/until.ts'
 import t, { test } from '#tap'
 import { encoded, RedisClient } from '../node/resp/redis-client.ts'
 import { seed } from '../seed.ts'

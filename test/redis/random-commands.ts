@@ -3,7 +3,7 @@
  * past, or days away, so the replies do not depend on how quickly a sequence runs.
  */
 import * as fc from 'fast-check'
-import type { Command } from '#support/resp-connection.js'
+import type { Command } from '#support/resp-connection.ts'
 
 export const isValkey = process.env.REDIS_SERVER?.includes('valkey') === true
 /** Valkey 9 refuses a hexadecimal score, which Redis and nodes accept. */

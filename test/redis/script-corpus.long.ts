@@ -1,6 +1,6 @@
 /** Compares the replies to a corpus of scripts on three nodes and on a real Redis. */
 
-import { Connection, type Reply } from '#support/resp-connection.js'
+import { Connection, type Reply } from '#support/resp-connection.ts'
 import t, { test } from '#tap'
 import { run } from '../node/operations/lua/run.ts'
 import { corpus, corpusArguments, numberArguments } from './script-corpus.ts'

@@ -3,7 +3,7 @@
  * `RESP_RUNS`, `SEED` and `REDIS_SERVER` work as in the differential test.
  */
 import * as fc from 'fast-check'
-import { type Command, Connection, itemsOf, type Reply } from '#support/resp-connection.js'
+import { type Command, Connection, itemsOf, type Reply } from '#support/resp-connection.ts'
 import t, { type Test, test } from '#tap'
 import { seed } from '../seed.ts'
 import { Comparison } from './comparison.ts'

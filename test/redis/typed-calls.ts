@@ -5,7 +5,7 @@
 import type { Cache, RingholdError } from '@ringhold/sdk'
 import * as fc from 'fast-check'
 import { request } from 'undici'
-import { type Connection, itemsOf, type Reply } from '#support/resp-connection.js'
+import { type Connection, itemsOf, type Reply } from '#support/resp-connection.ts'
 
 type Score = number | 'inf' | '-inf'
 

@@ -1,7 +1,7 @@
 /** Runs the redis-cli command that `ringhold up` prints, while other programs occupy the fleet's RESP ports. */
 import { once } from 'node:events'
 import { createServer } from 'node:net'
-import { requirePrograms } from '#support/programs.js'
+import { requirePrograms } from '#support/programs.ts'
 import { type Test, test } from '#tap'
 import { guidedFleet } from '../cli/local-fleet/guided-fleet.ts'
 import { called, fleetPorts } from '../cli/ringhold.ts'

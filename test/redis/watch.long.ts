@@ -3,7 +3,7 @@
  * watches, while other clients read. `RESP_RUNS`, `SEED` and `REDIS_SERVER` work as in the differential test.
  */
 import * as fc from 'fast-check'
-import { type Command, Connection } from '#support/resp-connection.js'
+import { type Command, Connection } from '#support/resp-connection.ts'
 import t, { test } from '#tap'
 import { seed } from '../seed.ts'
 import { Comparison } from './comparison.ts'

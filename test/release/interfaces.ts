@@ -1,5 +1,5 @@
 /** Lists the HTTP routes, Redis commands and metrics of a running node. */
-import { Connection, itemsOf } from '#support/resp-connection.js'
+import { Connection, itemsOf } from '#support/resp-connection.ts'
 
 export interface Metric {
   readonly type: string

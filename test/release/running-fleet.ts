@@ -5,8 +5,8 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { freePorts } from '#support/free-ports.js'
-import { plainNode } from '#support/plain-node.js'
+import { freePorts } from '#support/free-ports.ts'
+import { plainNode } from '#support/plain-node.ts'
 
 export interface UpEvent {
   readonly event: string

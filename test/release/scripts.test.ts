@@ -17,7 +17,7 @@ import { pathToFileURL } from 'node:url'
 import { type Test, test } from '#tap'
 import { stubPrograms } from './stub-programs.ts'
 
-const root = resolve(import.meta.dirname, '../../..')
+const root = resolve(import.meta.dirname, '../..')
 const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string }
 const versionPattern = version.replaceAll('.', '\\.')
 const addresses = {

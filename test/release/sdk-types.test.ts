@@ -6,7 +6,7 @@ import { recordFile, sdkTypesOf, typesOf } from './sdk-types.ts'
 
 test("the SDK's public types are the recorded ones", async (t) => {
   t.equal(
-    sdkTypesOf(resolve(import.meta.dirname, '../../..')),
+    sdkTypesOf(resolve(import.meta.dirname, '../..')),
     readFileSync(recordFile, 'utf8'),
     'if programs for the previous version still compile, or the changelog has the step, record the change with `npm run generate`',
   )

@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import ts from 'typescript'
 import { declarationsOf } from './imports.ts'
 
-export const recordFile = join(import.meta.dirname, '../../release/sdk-types.txt')
+export const recordFile = join(import.meta.dirname, 'sdk-types.txt')
 
 /** Returns the record of a built checkout. */
 export function sdkTypesOf(root: string): string {

@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { build } from 'esbuild'
 import { test } from '#tap'
 
-const { ExecutedCode } = await import(import.meta.resolve('../../../scripts/coverage/executed.js'))
-const { coverageOf, gapsOf } = await import(import.meta.resolve('../../../scripts/coverage/sources.js'))
+const { ExecutedCode } = await import(import.meta.resolve('../../scripts/coverage/executed.js'))
+const { coverageOf, gapsOf } = await import(import.meta.resolve('../../scripts/coverage/sources.js'))
 
 const library = `export function lengthOf(word: string): number {
   if (word === 'never')
@@ -28,7 +28,7 @@ test('coverage has the lines of a minified bundle that ran in any process, also 
   await build({ entryPoints: [join(folder, 'program.ts')], outfile, bundle: true, minify: true, sourcemap: true })
   const executed = new ExecutedCode([folder])
   const run = (word: string) => {
-    const words = ['--import', import.meta.resolve('#support/save-coverage.js'), outfile, word]
+    const words = ['--import', import.meta.resolve('#support/save-coverage.ts'), outfile, word]
     const { signal } = spawnSync(process.execPath, words, { env: { NODE_V8_COVERAGE: raw } })
     t.equal(executed.takeFiles(raw), 1, 'one file is incomplete')
     return [signal, { ...coverageOf([source], executed.positions()).fileCoverageFor(source).getLineCoverage() }]

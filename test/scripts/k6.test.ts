@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { test } from '#tap'
 
-const script = fileURLToPath(new URL('../../../scripts/k6.js', import.meta.url))
+const script = fileURLToPath(new URL('../../scripts/k6.js', import.meta.url))
 
 const run = (args: string[], env: NodeJS.ProcessEnv = {}) =>
   spawnSync(process.execPath, [script, ...args], { encoding: 'utf8', env: { ...process.env, ...env } })

@@ -1,8 +1,8 @@
 import { execFileSync } from 'node:child_process'
-import { plainNode } from '#support/plain-node.js'
+import { plainNode } from '#support/plain-node.ts'
 import { test } from '#tap'
 
-const script = new URL('../../../scripts/program-versions.js', import.meta.url)
+const script = new URL('../../scripts/program-versions.js', import.meta.url)
 
 test('the scripts name the npm package that has Node.js for this system', async (t) => {
   for (const [platform, arch, name] of [

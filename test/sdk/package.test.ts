@@ -7,7 +7,7 @@ import { promisify } from 'node:util'
 import { test } from '#tap'
 
 const run = promisify(execFile)
-const sdk = fileURLToPath(new URL('../../../sdk', import.meta.url))
+const sdk = fileURLToPath(new URL('../../sdk', import.meta.url))
 
 interface Packed {
   readonly filename: string

@@ -1,7 +1,7 @@
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import type { CacheNode } from '#node/index.js'
 import { Ringhold } from '#sdk/index.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { test } from '#tap'
 import { addNode, agree, sharedFleet, startFleet } from '../integration/in-process-fleet.ts'
 import { testEachTransport } from './fake-fleet.ts'

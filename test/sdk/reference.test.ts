@@ -9,8 +9,8 @@ import { settingsOf } from '#sdk/options.js'
 import { type ErrorEntry, errorTable } from '#sdk/protocol/index.js'
 import { test } from '#tap'
 
-const reference = await readFile(new URL('../../../docs/sdk.md', import.meta.url), 'utf8')
-const errorsPage = await readFile(new URL('../../../docs/errors.md', import.meta.url), 'utf8')
+const reference = await readFile(new URL('../../docs/sdk.md', import.meta.url), 'utf8')
+const errorsPage = await readFile(new URL('../../docs/errors.md', import.meta.url), 'utf8')
 
 /** Returns the rows of the table under a heading of a page, as arrays of cells without backticks. */
 function tableOf(page: string, heading: string): string[][] {
@@ -50,7 +50,7 @@ test('the SDK reference gives the same defaults and error properties as the code
 })
 
 test('the SDK reference has a signature for every method, and the manual an example that runs', async (t) => {
-  const docs = new URL('../../../docs/', import.meta.url)
+  const docs = new URL('../../docs/', import.meta.url)
   const names = (await readdir(docs)).filter((name) => name.endsWith('.md'))
   const manual = (await Promise.all(names.map((name) => readFile(new URL(name, docs), 'utf8')))).join('')
   const examples = manual.match(/<!-- runs .*?\n```$/gms)?.join('') ?? ''

@@ -8,12 +8,12 @@ import { ringholdDriver } from '#sdk/adapters/unstorage.js'
 import * as sdk from '#sdk/index.js'
 import { RingholdError } from '#sdk/protocol/index.js'
 import { Ring } from '#sdk/ring/index.js'
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import { test } from '#tap'
 import { stateFolder } from '../cli/ringhold.ts'
 import { fakeFleet } from './fake-fleet.ts'
 
-const entry = fileURLToPath(new URL('../../../sdk/dist/index.js', import.meta.url))
+const entry = fileURLToPath(new URL('../../sdk/dist/index.js', import.meta.url))
 
 test('the bundled client shares its classes with the other entry points, and keeps their names', async (t) => {
   await using cache = await sdk.Ringhold.connect({ nodes: (await fakeFleet(t, 1)).urls })

@@ -8,7 +8,7 @@ import { type Test, test } from '#tap'
 import { stepOf, testFilesIn } from './plan.ts'
 import { schedule } from './schedule.ts'
 
-const root = resolve(import.meta.dirname, '../../..')
+const root = resolve(import.meta.dirname, '../..')
 const read = (path: string) => readFileSync(join(root, path), 'utf8')
 const ci = (...words: string[]) => spawnSync('bash', ['.ci/run', ...words], { cwd: root, encoding: 'utf8' })
 const stepsOf = (...list: string[]): string[] => ci('steps', ...list).stdout.match(/\S+/g) ?? []

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import type { Costs } from './plan.ts'
 import type { Cost } from './run-group.ts'
 
-const path = new URL('../../suite/costs.json', import.meta.url)
+const path = new URL('costs.json', import.meta.url)
 const precisionMs = 50
 
 export function readCosts(): Costs {

@@ -1,5 +1,5 @@
 /**
- * Runs the compiled test files that GROUP_FILES lists in one process, because starting a process and loading the
+ * Runs the test files that GROUP_FILES lists in one process, because starting a process and loading the
  * packages takes longer than most tests, and so does compiling their code.
  *
  * Each file is loaded, run and ended before the next one is loaded. A teardown that a file registers at its top level

@@ -3,14 +3,14 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parse } from 'yaml'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { jobsFor } from './jobs.ts'
 import { repeatOnChange } from './watch.ts'
 
-const root = resolve(import.meta.dirname, '../../..')
+const root = resolve(import.meta.dirname, '../..')
 const node = (...words: string[]) => spawnSync(process.execPath, words, { cwd: root, encoding: 'utf8' })
-const runner = (...words: string[]) => node('test/dist/suite/main.js', ...words)
+const runner = (...words: string[]) => node('test/suite/main.ts', ...words)
 const listed = (...words: string[]): string[] => runner('--list', ...words).stdout.match(/.+/g) ?? []
 
 test("the hosted workflow's three shards together run each of the gate's tests exactly once", async (t) => {
@@ -19,8 +19,8 @@ test("the hosted workflow's three shards together run each of the gate's tests e
   const programs = {
     node: `exec '${process.execPath}' "$@" --list`,
     npm: `case "$*" in
-      test) node test/dist/suite/main.js ;;
-      'run lint') node test/dist/suite/main.js --step lint ;;
+      test) node test/suite/main.ts ;;
+      'run lint') node test/suite/main.ts --step lint ;;
     esac`,
     ...{ curl: '', openssl: '', python3: '', 'redis-server': '' },
   }
@@ -51,7 +51,7 @@ test('a file that node starts has the strict matching, self-checks and seed of t
   const run = (body: string) => {
     const source = `import { violated } from '@ringhold/sdk/internal/protocol'; import * as fc from 'fast-check'
       import { test } from '#tap'; test('a', async (t) => { ${body} })`
-    return node(join(t.testdir({ 'a.test.js': source }), 'a.test.js'))
+    return node(join(t.testdir({ 'a.test.ts': source }), 'a.test.ts'))
   }
   t.match(run("t.type(fc.readConfigureGlobal().seed, 'number')"), { status: 0 })
   t.match(run("t.match({ executed: 'unknown' }, { executed: 'no' })"), { status: 1, stdout: /matches only in part/ })
@@ -62,7 +62,7 @@ test('a file that node starts has the strict matching, self-checks and seed of t
 test("a test's own timeout is off under a debugger", async (t) => {
   const source = `import { test } from '#tap'
     test('a', { timeout: 1 }, async (t) => t.resolves(new Promise((resolve) => setTimeout(resolve, 20))))`
-  t.match(node('--inspect=127.0.0.1:0', join(t.testdir({ 'a.test.js': source }), 'a.test.js')), { status: 0 })
+  t.match(node('--inspect=127.0.0.1:0', join(t.testdir({ 'a.test.ts': source }), 'a.test.ts')), { status: 0 })
 })
 
 test('npx tap names the command that runs a test', async (t) => {

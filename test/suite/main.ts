@@ -1,6 +1,6 @@
 /**
- * The test runner. It finds the tests by their source files, so a new test runs without being listed, and the compiled
- * output of a deleted test does not run. schedule.ts lists the exceptions.
+ * The test runner. It finds the tests by their file names, so a new test runs without being listed. schedule.ts lists
+ * the exceptions.
  *
  * tap's own runner would start one process per file, each under loader hooks that cost seconds of CPU time.
  */
@@ -73,7 +73,9 @@ const watchedFolders = ['sdk', 'services', 'cli', 'chaos', 'scripts', 'test']
 /** The number of files whose cost a run prints. */
 const slowestFiles = 15
 
-const root = resolve(import.meta.dirname, '../../..')
+const root = resolve(import.meta.dirname, '../..')
+/** Spares each process from stripping the same types again. Coverage is less precise for code from that cache. */
+const compileCache = process.env.NODE_V8_COVERAGE ? {} : { NODE_COMPILE_CACHE: join(root, '.tap/compile-cache') }
 const { name: runName, groups, isSampled, recordsCosts, watches, waitsForDebugger, jobs } = planOrExit()
 const waiting = new Set(groups)
 const interruption = new AbortController()
@@ -134,9 +136,9 @@ async function runAndReport(group: Group): Promise<void> {
   const log = join('.tap/logs', runName, group.lane, `${group.name}.log`)
   const silenceMs = group.files.some((file) => isListed(file, schedule.quiet)) ? quietStallMs : stallMs
   const { pass, fail, output, ...result } = await runGroup(group, {
-    compiled: 'test/dist',
+    folder: 'test',
     log,
-    env: { ...process.env, SAMPLED_TESTS: isSampled ? '1' : undefined },
+    env: { ...compileCache, ...process.env, SAMPLED_TESTS: isSampled ? '1' : undefined },
     flags: [
       ...(group.lane === 'exclusive' ? [] : v8Flags),
       ...(isOnly ? ['--enable-source-maps'] : []),

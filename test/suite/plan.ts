@@ -64,7 +64,7 @@ const unrecordedLongMs = 180_000
 export function testFilesIn(paths: readonly string[]): string[] {
   const files = paths
     .map((path) => path.replaceAll('\\', '/'))
-    .filter((path) => /\.\w+\.ts$/.test(path) && !/(^|\/)(dist|node_modules)\/|\.d\.ts$/.test(path))
+    .filter((path) => /\.\w+\.ts$/.test(path) && !/(^|\/)node_modules\/|\.d\.ts$/.test(path))
   return files.sort().map((path) => {
     const file = path.slice(0, -'.ts'.length)
     if (kinds.includes(kindOf(file))) return file
@@ -92,9 +92,9 @@ export function stepOf(file: string, schedule: Schedule): string | undefined {
   return Object.keys(schedule.steps).find((step) => entry !== undefined && schedule.steps[step]?.includes(entry))
 }
 
-/** Returns the tests of a folder or file, given by its source path or compiled path. Throws if there are none. */
+/** Returns the tests of a folder or file, given by its path. Throws if there are none. */
 export function filesOfArea(files: readonly string[], area: string): string[] {
-  const path = posix.normalize(area.replaceAll('\\', '/')).replace(/^test\/(dist\/)?|\/$|\.[jt]s$/g, '')
+  const path = posix.normalize(area.replaceAll('\\', '/')).replace(/^test\/|\/$|\.ts$/g, '')
   const found = files.filter((file) => file === path || isListed(file, [path]))
   if (found.length > 0) return found
   const owner = files.find((file) => kindOf(file) !== 'test' && path.startsWith(`${withoutKind(file)}/`))

@@ -5,7 +5,7 @@
 import { subscribe } from 'node:diagnostics_channel'
 import { writeSync } from 'node:fs'
 import { inspect } from 'node:util'
-import { type WaitEvent, waitChannel } from '#support/until.js'
+import { type WaitEvent, waitChannel } from '#support/until.ts'
 import type { Test } from '#tap'
 import { expirySignal, type Progress, progressDescriptor } from './watchdog.ts'
 

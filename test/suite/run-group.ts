@@ -9,8 +9,8 @@ import type { Group } from './plan.ts'
 import { Watchdog, type WatchdogLimits } from './watchdog.ts'
 
 export interface RunOptions {
-  /** The folder of the compiled tests. */
-  readonly compiled: string
+  /** The folder that holds the group's files. */
+  readonly folder: string
   /** The file that receives the group's output. */
   readonly log: string
   readonly env: NodeJS.ProcessEnv
@@ -71,9 +71,9 @@ export async function runGroup(group: Group, options: RunOptions): Promise<Resul
 }
 
 async function runProcess({ name, files, lane }: Group, options: RunOptions): Promise<Result> {
-  const { compiled, log, env, flags, limits, allowsSkips = false, signal } = options
-  const paths = files.map((file) => join(compiled, `${file}.js`))
-  const words = [join(import.meta.dirname, 'group.js'), lane, name]
+  const { folder, log, env, flags, limits, allowsSkips = false, signal } = options
+  const paths = files.map((file) => join(folder, `${file}.ts`))
+  const words = [join(import.meta.dirname, 'group.ts'), lane, name]
   mkdirSync(dirname(log), { recursive: true })
   // A file is used instead of a pipe, which a process that a test left behind would keep open.
   const descriptor = openSync(log, 'w')

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 
 /** fast-check takes its seed from tap.ts, and the scenarios in chaos/ inherit the variable. */
-const seedUse = /from 'fast-check'|process\.env\.SEED\b|\bchaos\/(dist\/)?main\.js/
+const seedUse = /from 'fast-check'|process\.env\.SEED\b|\bchaos\/main\.ts/
 /** An import of a helper, or the path of a worker or a child process. */
 const reference = /'([^'\s]+)\.[jt]s'/g
 const aliases: Readonly<Record<string, string>> = { '#support': 'test/support', '#chaos': 'chaos' }

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve, sep } from 'node:path'
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { seedOf } from '../seed.ts'
 import { updatedCosts } from './costs.ts'
@@ -20,7 +20,7 @@ import { schedule } from './schedule.ts'
 import { filesWithSeed } from './seeded.ts'
 import type { WatchdogLimits } from './watchdog.ts'
 
-const root = resolve(import.meta.dirname, '../../..')
+const root = resolve(import.meta.dirname, '../..')
 const paths = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' }).map((path) =>
   path.replaceAll(sep, '/'),
 )
@@ -44,7 +44,7 @@ const example: Schedule = {
 const files = testFilesIn([
   ...['a/new.test.ts', 'a/slow.test.ts', 'a/slower.test.ts', 'a/timers.test.ts', 'a/fake.ts', 'b/c/d.test.ts'],
   ...['b/proof.long.ts', 'long/new.long.ts', 'long/quick.long.ts', 'docker/tls.long.ts'],
-  ...['dist/a/deleted.test.js', 'dist/a/deleted.test.d.ts'],
+  ...['a/node_modules/library/its.test.ts', 'a/untyped.d.ts'],
 ])
 
 test('a test runs unless it is recorded as slow, and a file belongs to the step with the longest entry for it', async (t) => {
@@ -80,11 +80,11 @@ test('recording replaces the measured rows, keeps the others, and drops those of
 })
 
 test('an area is a folder or a file in any spelling, and an unknown area is an error', async (t) => {
-  for (const area of ['b/c/', './test/b/c', 'b/c/d', 'test/b/c/d.test.ts', 'test/dist/b/c/d.test.js'])
+  for (const area of ['b/c/', './test/b/c', 'b/c/d', 'test/b/c/d.test.ts', 'b/c/d.test'])
     t.strictSame(filesOfArea(files, area), ['b/c/d.test'], area)
   t.strictSame(filesOfArea(files, 'long'), ['long/new.long', 'long/quick.long'])
   t.strictSame(filesOfArea(files, 'b'), ['b/c/d.test', 'b/proof.long'])
-  for (const area of ['', 'a/ne', 'a/fake.ts', 'test/dist/a/deleted.test.js'])
+  for (const area of ['', 'a/ne', 'a/fake.ts', 'a/node_modules/library/its.test.ts'])
     t.throws(() => filesOfArea(files, area), /there are no tests in .*: a, b, docker, long$/, area)
   t.throws(() => filesOfArea(files, 'long/new/app.test.js'), /does not run by itself; name its test, long\/new$/)
 })
@@ -129,7 +129,7 @@ test('every entry of the schedule names existing tests', async (t) => {
 })
 
 test('every file that declares tests is run by a command', async (t) => {
-  const others = paths.filter((path) => /^(?!dist\/)[^.]+\.ts$/.test(path) && path !== 'suite/group.ts')
+  const others = paths.filter((path) => /^[^.]+\.ts$/.test(path) && path !== 'suite/group.ts')
   const declaring = others.filter((path) =>
     /^(await )?(t\.)?test\(/m.test(readFileSync(join(root, 'test', path), 'utf8')),
   )
@@ -148,7 +148,7 @@ test('a test uses the seed if it, a helper or a worker reads the seed or draws w
       support: { 'draw.ts': "import * as fc from 'fast-check'" },
       a: {
         'direct.test.ts': "import { seed } from '../seed.ts'",
-        'drawn.test.ts': "import { draw } from '#support/draw.js'",
+        'drawn.test.ts': "import { draw } from '#support/draw.ts'",
         'threaded.test.ts': "new Worker(new URL('worker.js', import.meta.url))",
         'worker.ts': "import { seed } from '../seed.ts'",
         'fixed.test.ts': "import { test } from '#tap'\nimport './cycle.ts'",
@@ -162,10 +162,10 @@ test('a test uses the seed if it, a helper or a worker reads the seed or draws w
 
 /** Runs the sources as the files of one group. */
 function runWith(t: Test, limits: WatchdogLimits, sources: readonly string[], env = {}): Promise<Result> {
-  const compiled = t.testdir(Object.fromEntries(sources.map((source, at) => [`${at}.test.js`, source])))
+  const folder = t.testdir(Object.fromEntries(sources.map((source, at) => [`${at}.test.ts`, source])))
   const group = { name: 'group', lane: 'real-time', files: sources.map((_, at) => `${at}.test`) } as const
   const { signal } = new AbortController()
-  return runGroup(group, { compiled, log: join(compiled, 'log'), env, flags: [], limits, signal })
+  return runGroup(group, { folder, log: join(folder, 'log'), env, flags: [], limits, signal })
 }
 
 const passing = "import { test } from '#tap'; test('a', async (t) => t.pass())"
@@ -219,25 +219,25 @@ test('a file ends, with its teardowns, before the next one loads', async (t) => 
 test('the output is streamed while a test runs, and ends with the verdict of the runner', async (t) => {
   const source = `import { existsSync } from 'node:fs'; console.log('waiting…')
     await new Promise(() => setInterval(() => existsSync(import.meta.dirname + '/seen') && process.exit(3), 5))`
-  const compiled = t.testdir({ 'a.test.js': source })
+  const folder = t.testdir({ 'a.test.ts': source })
   let streamed = ''
   const onOutput = (text: string) => {
     streamed += text
-    if (streamed.includes('waiting…')) writeFileSync(join(compiled, 'seen'), '')
+    if (streamed.includes('waiting…')) writeFileSync(join(folder, 'seen'), '')
   }
   const { signal } = new AbortController()
-  const options = { compiled, log: join(compiled, 'log'), env: {}, flags: [], limits: patientLimits, signal, onOutput }
+  const options = { folder, log: join(folder, 'log'), env: {}, flags: [], limits: patientLimits, signal, onOutput }
   const { output } = await runGroup({ name: 'group', lane: 'real-time', files: ['a.test'] }, options)
   t.equal(streamed, output)
   t.match(streamed, /ended with 3\n$/)
 })
 
 test('an interruption ends a process whose test blocks the event loop', async (t) => {
-  const compiled = t.testdir({ 'a.test.js': "process.on('SIGTERM', () => {}); console.log('looping'); for (;;);" })
+  const folder = t.testdir({ 'a.test.ts': "process.on('SIGTERM', () => {}); console.log('looping'); for (;;);" })
   const interruption = new AbortController()
   const onOutput = (text: string) => void (text.includes('looping') && interruption.abort())
   const { signal } = interruption
-  const options = { compiled, log: join(compiled, 'log'), env: {}, flags: [], limits: patientLimits, signal, onOutput }
+  const options = { folder, log: join(folder, 'log'), env: {}, flags: [], limits: patientLimits, signal, onOutput }
   const { output } = await runGroup({ name: 'group', lane: 'real-time', files: ['a.test'] }, options)
   t.match(output, /the process ended with SIGKILL\n$/)
 })
@@ -255,7 +255,7 @@ test('a hung test fails and names itself, unless it declares a longer time', asy
   const limits = { stallMs: 1_000, graceMs: 2_000 }
   const header = `
     import { test } from '#tap'
-    import { until } from '${import.meta.resolve('#support/until.js')}'
+    import { until } from '${import.meta.resolve('#support/until.ts')}'
     const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms))`
   const rows: Record<string, [source: string, expected: object]> = {
     'it waits forever, and the next test still runs': [
@@ -282,7 +282,7 @@ test('a hung test fails and names itself, unless it declares a longer time', asy
     ],
     'it keeps the process alive': [
       "test('leaks', async (t) => t.ok(setInterval(() => {}, 1000)))",
-      { fail: 1, output: /not ok - group hung for \d+ s after ".*0.test.js loads and ends"/ },
+      { fail: 1, output: /not ok - group hung for \d+ s after ".*0.test.ts loads and ends"/ },
     ],
     'it declares a timeout': [
       "test('a', { timeout: 60000 }, (t) => t.test('b', (t) => t.resolves(pause(2000))))",

@@ -1,4 +1,4 @@
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 
 test('UNTIL_MS shortens a wait, but never lengthens one', async (t) => {

@@ -41,7 +41,7 @@ export async function buildAndTest(args: readonly string[], signal: AbortSignal)
     (await once(spawn(command, words, { stdio: 'inherit', signal }), 'exit'))[0] === 0
   console.log('# building')
   if (await succeeds('npm', ['run', '--silent', 'build']))
-    await succeeds(process.execPath, [join(import.meta.dirname, 'main.js'), ...args])
+    await succeeds(process.execPath, [join(import.meta.dirname, 'main.ts'), ...args])
   console.log('# waiting for a change; press Ctrl-C to stop')
 }
 

@@ -14,7 +14,7 @@ import { until } from './until.ts'
 const main = createRequire(import.meta.url).resolve('@ringhold/cache-node/main')
 const outputCharsMax = 65_536
 const measuresCoverage = Boolean(process.env.NODE_V8_COVERAGE)
-const ownPreloads = measuresCoverage ? [import.meta.resolve('./save-coverage.js')] : []
+const ownPreloads = measuresCoverage ? [import.meta.resolve('./save-coverage.ts')] : []
 /** A node that has not saved its coverage after this long, for example because it is paused, is killed without it. */
 const saveCoverageMs = 5_000
 

@@ -3,9 +3,9 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { FleetRecord } from '#cli/local-fleet/state-folder.js'
 import { Ringhold } from '#sdk/index.js'
-import { isFree } from '#support/free-ports.js'
-import { requirePrograms } from '#support/programs.js'
-import { patienceMs, until } from '#support/until.js'
+import { isFree } from '#support/free-ports.ts'
+import { requirePrograms } from '#support/programs.ts'
+import { patienceMs, until } from '#support/until.ts'
 import t, { type Test, test } from '#tap'
 import { fleetPorts, type Ran } from '../cli/ringhold.ts'
 import { root, Wine } from './wine.ts'
@@ -75,7 +75,7 @@ test('the next fleet restores the keys, and its node leaves if the launcher is k
 })
 
 test('the SDK and the testing kit work', { timeout }, async (t) => {
-  t.match(await wine.start('test/dist/windows/application.js').ended, { code: 0, stdout: '1\nwin32\nwin32\n' })
+  t.match(await wine.start('test/windows/application.ts').ended, { code: 0, stdout: '1\nwin32\nwin32\n' })
 })
 
 test('the first step of npm test says that it needs WSL', { timeout }, async (t) => {

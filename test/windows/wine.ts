@@ -10,7 +10,7 @@ import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { Ran } from '../cli/ringhold.ts'
 
-export const root = resolve(import.meta.dirname, '../../..')
+export const root = resolve(import.meta.dirname, '../..')
 
 export interface WindowsProgram {
   /** The output so far. */
@@ -33,7 +33,7 @@ export class Wine {
     WINEDEBUG: '-all',
     // Without this, Wine would offer to download .NET and a browser engine.
     WINEDLLOVERRIDES: 'mscoree,mshtml=',
-    NODE_OPTIONS: `--import ${pathToFileURL(join(import.meta.dirname, 'no-keep-alive.js')).href.replace('///', '///Z:/')}`,
+    NODE_OPTIONS: `--import ${pathToFileURL(join(import.meta.dirname, 'no-keep-alive.ts')).href.replace('///', '///Z:/')}`,
   }
 
   constructor() {
@@ -45,7 +45,7 @@ export class Wine {
 
   /** Starts a script, given by its path in the repository. */
   start(script: string, words: readonly string[] = []): WindowsProgram {
-    const scripts = [join(import.meta.dirname, 'relay.js'), join(root, script)].map((path) => `Z:${path}`)
+    const scripts = [join(import.meta.dirname, 'relay.ts'), join(root, script)].map((path) => `Z:${path}`)
     const child = spawn('wine', [this.#node, ...scripts, ...words], {
       cwd: this.home,
       env: this.#env,

@@ -8,7 +8,7 @@ import type { FleetAccess } from '#cli/fleet/with-cache.js'
 import type { CacheNode } from '#node/index.js'
 import { drainMsMax } from '#node/leave.js'
 import { Ringhold } from '#sdk/index.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { test } from '#tap'
 import { addNode } from '../../integration/in-process-fleet.ts'
 import { holdHandovers } from '../../node/hold-handovers.ts'
@@ -92,7 +92,7 @@ test('backups of one node', async (t) => {
   const { nodes, client, json } = await fleetOf(t, 1)
 
   await t.test('a backup that version 0.2.0 wrote is restored whole', async (t) => {
-    const fixture = fileURLToPath(new URL('../../../cli/backup/backup-0.2.0.jsonl.gz', import.meta.url))
+    const fixture = fileURLToPath(new URL('backup-0.2.0.jsonl.gz', import.meta.url))
     const lines = gunzipSync(readFileSync(fixture)).toString().split('\n').slice(1, -2)
     const live = lines.map((line) => JSON.parse(line)).filter(({ expiresAt }) => !(expiresAt < Date.now()))
     t.match(await json('restore', fixture), { entries: 12, restored: live.length, existing: 0, failed: 0 })
@@ -162,7 +162,7 @@ test('a backup and a dump restore hashes, sets and sorted sets with their order 
   }
 
   await t.test('the hashes in a backup that version 0.3.0 wrote can be read and changed', async (t) => {
-    const fixture = fileURLToPath(new URL('../../../cli/backup/backup-0.3.0.jsonl.gz', import.meta.url))
+    const fixture = fileURLToPath(new URL('backup-0.3.0.jsonl.gz', import.meta.url))
     await redis.one('FLUSHALL')
     t.match(await run('restore', fixture), { code: 0 })
     const replies = await redis.all(

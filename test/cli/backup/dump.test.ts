@@ -20,7 +20,7 @@ test('restore from stdin', async (t) => {
     JSON.parse((await run(['restore', '--cache', cache, '--json'], input)).stdout)
 
   await t.test('a dump that version 0.1.0 wrote is restored completely', async (t) => {
-    const dump = readFileSync(new URL('../../../cli/backup/dump-0.1.0.jsonl', import.meta.url), 'utf8')
+    const dump = readFileSync(new URL('dump-0.1.0.jsonl', import.meta.url), 'utf8')
     const lines = dump.trimEnd().split('\n')
     t.strictSame(await restore('old', dump), {
       cache: 'old',

@@ -8,13 +8,13 @@ import { setTimeout } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { transform } from 'esbuild'
 import { type Cache, Ringhold, type RingholdOptions } from '#sdk/index.js'
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import t, { type Test, test } from '#tap'
 import { called, stateFolder } from '../ringhold.ts'
 import { fleetOf } from './backup-fleet.ts'
 
 const recipe = (name: string) =>
-  readFileSync(new URL(`../../../../examples/recipes/${name}`, import.meta.url), 'utf8').replace(
+  readFileSync(new URL(`../../../examples/recipes/${name}`, import.meta.url), 'utf8').replace(
     /^import .*|^export /gm,
     '',
   )

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { Ringhold } from '@ringhold/sdk'
 import { ringOf, type Topology } from '@ringhold/sdk/internal/protocol'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { called, startFleet } from '../ringhold.ts'
 
@@ -272,7 +272,7 @@ test('commands work against a running fleet', async (t) => {
     t.notOk((await fleet.run(['members'])).stdout.includes(colour))
     const forced = { FORCE_COLOR: '1', NO_COLOR: undefined }
     t.ok((await fleet.run(['members'], { env: forced })).stdout.includes(colour))
-    const bin = fileURLToPath(new URL('../../../../cli/bin/ringhold.js', import.meta.url))
+    const bin = fileURLToPath(new URL('../../../cli/bin/ringhold.js', import.meta.url))
     const env = { ...process.env, RINGHOLD_STATE_DIR: fleet.folder }
     const child = spawn(process.execPath, [bin, 'members'], { env, stdio: ['ignore', 'pipe', 'pipe'] })
     child.stdout.destroy()

@@ -3,12 +3,12 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { startNode } from '#node/index.js'
-import { freePorts } from '#support/free-ports.js'
+import { freePorts } from '#support/free-ports.ts'
 import { test } from '#tap'
 import { endNode } from '../../node/end-node.ts'
 import { stateFolder } from '../ringhold.ts'
 
-const bin = fileURLToPath(new URL('../../../../cli/bin/ringhold.js', import.meta.url))
+const bin = fileURLToPath(new URL('../../../cli/bin/ringhold.js', import.meta.url))
 
 test('ringhold console serves any fleet until it is stopped', async (t) => {
   const node = await startNode({ name: 'far-away', port: 0, peerPort: 0, logLevel: 'silent' })

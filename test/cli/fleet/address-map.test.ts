@@ -1,6 +1,6 @@
 import { startNode } from '#node/index.js'
 import { parseAddressMap } from '#sdk/protocol/index.js'
-import { freePorts } from '#support/free-ports.js'
+import { freePorts } from '#support/free-ports.ts'
 import { test } from '#tap'
 import { endNode } from '../../node/end-node.ts'
 import { called } from '../ringhold.ts'

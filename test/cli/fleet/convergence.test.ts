@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { waitForConvergence, waitForReadiness } from '#cli/fleet/convergence.js'
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { topologyOf } from './topologies.ts'
 

@@ -16,8 +16,8 @@ import { Agent, EnvHttpProxyAgent, ProxyAgent, setGlobalDispatcher } from 'undic
 import { isLoopback } from '#cli/fleet/http-client.js'
 import { failureReasonOf, fetchJson, followEvents } from '#cli/fleet/node-api.js'
 import { surveyFleet } from '#cli/fleet/survey.js'
-import { isFree } from '#support/free-ports.js'
-import { patienceMs, until } from '#support/until.js'
+import { isFree } from '#support/free-ports.ts'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 
 const options = { timeoutMs: patienceMs, token: undefined }

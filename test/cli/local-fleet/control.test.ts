@@ -20,7 +20,7 @@ function emptyFolder(t: Test): StateFolder {
 
 async function superviseIn(t: Test, folder: StateFolder): Promise<void> {
   const supervisor = new Supervisor({
-    entry: fileURLToPath(new URL('./idle-node.js', import.meta.url)),
+    entry: fileURLToPath(new URL('./idle-node.ts', import.meta.url)),
     settings: { fleet: 'test', env: process.env },
     range,
     logPathOf: (node) => join(folder.path, `${node}.log`),

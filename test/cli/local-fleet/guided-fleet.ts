@@ -5,11 +5,11 @@ import { readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import type { Test } from '#tap'
 import { type fleetPorts, stateFolder } from '../ringhold.ts'
 
-const root = fileURLToPath(new URL('../../../../', import.meta.url))
+const root = fileURLToPath(new URL('../../../', import.meta.url))
 
 export interface GuidedFleet {
   /** The environment with which other commands find the fleet. */

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { isAlive } from '#cli/local-fleet/state-folder.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { type FleetUnderTest, startFleet } from '../ringhold.ts'
 

@@ -1,6 +1,6 @@
 import { planFleet, planNext, portsOf, resolveName } from '#cli/local-fleet/node-plan.js'
 import { withFreeRespPorts } from '#cli/local-fleet/port-check.js'
-import { freePorts } from '#support/free-ports.js'
+import { freePorts } from '#support/free-ports.ts'
 import { test } from '#tap'
 
 const range = { port: 7001, peerPort: 7101 }

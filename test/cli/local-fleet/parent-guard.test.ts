@@ -3,8 +3,8 @@ import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { type Test, test } from '#tap'
 
-const guard = new URL('../../../../cli/dist/local-fleet/parent-guard.js', import.meta.url).href
-const entry = fileURLToPath(new URL('./idle-node.js', import.meta.url))
+const guard = new URL('../../../cli/dist/local-fleet/parent-guard.js', import.meta.url).href
+const entry = fileURLToPath(new URL('./idle-node.ts', import.meta.url))
 
 async function startGuarded(t: Test, env: NodeJS.ProcessEnv): Promise<ChildProcess> {
   const child = spawn(process.execPath, ['--import', guard, entry], {

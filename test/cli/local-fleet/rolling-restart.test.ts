@@ -5,7 +5,7 @@ import { askForConsole, askSupervisor } from '#cli/local-fleet/control-client.js
 import { needsSpare, overfullNode } from '#cli/local-fleet/restart-capacity.js'
 import { RollingRestart, type RollingRestartOptions } from '#cli/local-fleet/rolling-restart.js'
 import { StateFolder } from '#cli/local-fleet/state-folder.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { test } from '#tap'
 import { called, startFleet } from '../ringhold.ts'
 

@@ -6,9 +6,9 @@ import { fileURLToPath } from 'node:url'
 import { tryThis } from '#cli/local-fleet/example-commands.js'
 import { isFree } from '#cli/local-fleet/port-check.js'
 import { isAlive } from '#cli/local-fleet/state-folder.js'
-import { plainNode } from '#support/plain-node.js'
-import { requirePrograms } from '#support/programs.js'
-import { until } from '#support/until.js'
+import { plainNode } from '#support/plain-node.ts'
+import { requirePrograms } from '#support/programs.ts'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { called, FleetUnderTest, fleetPorts, type NodeUnderTest, startFleet, stateFolder } from '../ringhold.ts'
 import { pathWithNpx } from './guided-fleet.ts'
@@ -37,7 +37,7 @@ test('up supervises its nodes', async (t) => {
 
   await t.test('without --json, up prints data on stdout and messages on stderr', async (t) => {
     const { port, peerPort } = await fleetPorts()
-    const bin = fileURLToPath(new URL('../../../../cli/bin/ringhold.js', import.meta.url))
+    const bin = fileURLToPath(new URL('../../../cli/bin/ringhold.js', import.meta.url))
     const folder = join(fleet.folder, 'second')
     const words = [
       'up',
@@ -145,7 +145,7 @@ test('Ctrl-C during startup stops all nodes', async (t) => {
 /** Runs a shell command in the repository root, as a user who pastes it would, and returns its stdout. */
 async function shell(t: Test, line: string, path = pathWithNpx(t)): Promise<string> {
   const child = spawn('env', ['-u', 'NODE_OPTIONS', 'sh', '-c', line], {
-    cwd: fileURLToPath(new URL('../../../..', import.meta.url)),
+    cwd: fileURLToPath(new URL('../../..', import.meta.url)),
     env: { ...process.env, PATH: path },
   })
   t.teardown(() => child.kill('SIGKILL'))

@@ -7,11 +7,11 @@ import { planFleet } from '#cli/local-fleet/node-plan.js'
 import { isAlive } from '#cli/local-fleet/state-folder.js'
 import type { NodeEvent } from '#cli/local-fleet/supervised-node.js'
 import { Supervisor } from '#cli/local-fleet/supervisor.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { stateFolder } from '../ringhold.ts'
 
-const entry = fileURLToPath(new URL('./idle-node.js', import.meta.url))
+const entry = fileURLToPath(new URL('./idle-node.ts', import.meta.url))
 // The fake nodes never listen on these ports, so the ports do not have to be free.
 const range = { port: 20_001, peerPort: 20_101 }
 

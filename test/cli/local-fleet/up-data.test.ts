@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { keysIn } from '../backup/backup-fleet.ts'
 import { called, FleetUnderTest, fleetPorts, startFleet, stateFolder } from '../ringhold.ts'

@@ -2,7 +2,7 @@ import { Writable } from 'node:stream'
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { BatchedOutput, batchChars } from '#cli/output/batched-output.js'
 import { OutputEnded } from '#cli/output/terminal.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 
 /** Returns an output whose stream completes each write only when the test calls `finish`. */

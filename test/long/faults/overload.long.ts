@@ -1,4 +1,4 @@
-import { subjects } from '#chaos/scenarios/index.js'
+import { subjects } from '#chaos/scenarios/index.ts'
 import { testScenarios } from '../../chaos/scenario-tests.ts'
 
 testScenarios(...subjects.overload)

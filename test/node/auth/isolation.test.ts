@@ -37,7 +37,7 @@ import {
   writeHello,
 } from '#sdk/protocol/index.js'
 import { tokenCount } from '#sdk/ring/index.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import tap, { type Test, test } from '#tap'
 import { stateFolder } from '../../cli/ringhold.ts'
 import { addNode, agree, settle } from '../../integration/in-process-fleet.ts'

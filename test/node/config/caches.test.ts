@@ -3,7 +3,7 @@
 import { readCaches } from '#node/config/caches.js'
 import { startNode } from '#node/index.js'
 import { Ringhold } from '#sdk/index.js'
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import { test } from '#tap'
 import { endNode } from '../end-node.ts'
 

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { pino } from 'pino'
 import { makeCertificates } from '#cli/fleet/certificates.js'
 import { Certificates } from '#node/config/certificates.js'
-import { issue } from '#support/certificate-chain.js'
+import { issue } from '#support/certificate-chain.ts'
 import tap, { test } from '#tap'
 
 const root = mkdtempSync(join(tmpdir(), 'ringhold-certificates-'))

@@ -9,11 +9,11 @@ import {
   withParentLimits,
 } from '#node/config/container.js'
 import { accountSizesFor, containerBytesFor, formula, totalOf } from '#node/memory/sizes.js'
-import { NodeProcess } from '#support/node-process.js'
+import { NodeProcess } from '#support/node-process.ts'
 import { test } from '#tap'
 
 const mebibyte = 2 ** 20
-const textOf = (path: string) => readFileSync(new URL(`../../../../${path}`, import.meta.url), 'utf8')
+const textOf = (path: string) => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
 const sizes = [16, 64, 256, 1_024, 4_096, 8_192].map((mebibytes) => mebibytes * mebibyte)
 
 test('a limit of 0, or of at least the memory of the machine, counts as none', async (t) => {

@@ -5,7 +5,7 @@ import { newNode } from '#node/start-node.js'
 import { test } from '#tap'
 
 test('a Kubernetes pod pauses before it stops, and still has the time to leave', async (t) => {
-  const manifest = readFileSync(new URL('../../../../deploy/kubernetes/stateful-set.yaml', import.meta.url), 'utf8')
+  const manifest = readFileSync(new URL('../../../deploy/kubernetes/stateful-set.yaml', import.meta.url), 'utf8')
   const pauseMs = 1_000 * Number(/preStop:\s+exec:\s+command: \[sleep, '(\d+)'\]/.exec(manifest)?.[1])
   const graceMs = 1_000 * Number(/terminationGracePeriodSeconds: (\d+)/.exec(manifest)?.[1])
   t.ok(pauseMs >= 2_000, 'the Service has time to stop routing to the pod')
@@ -14,7 +14,7 @@ test('a Kubernetes pod pauses before it stops, and still has the time to leave',
 
 test('Compose, Swarm and systemd give a node the time to leave', async (t) => {
   for (const path of ['docker-compose.yml', 'deploy/swarm.yml', 'deploy/systemd/ringhold@.service']) {
-    const text = readFileSync(new URL(`../../../../${path}`, import.meta.url), 'utf8')
+    const text = readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
     const graceMs = 1_000 * Number(/(?:stop_grace_period: |TimeoutStopSec=)(\d+)/.exec(text)?.[1])
     t.ok(graceMs > longestLeaveMs(configOf({})), path)
   }
@@ -35,7 +35,7 @@ test('an explicit leave timeout is a fixed limit, even if it equals the default'
 })
 
 test('a pod of the chart serves a backup for 120 s of its leave, and then still hands over', async (t) => {
-  const values = readFileSync(new URL('../../../../deploy/helm/values.yaml', import.meta.url), 'utf8')
+  const values = readFileSync(new URL('../../../deploy/helm/values.yaml', import.meta.url), 'utf8')
   const RINGHOLD_LEAVE_WAIT_MS = /^ +RINGHOLD_LEAVE_WAIT_MS: (\d+)/m.exec(values)?.[1]
   for (const [RINGHOLD_LEAVE_TIMEOUT_MS, ...expected] of [
     ['', 120_000, 600_000],

@@ -6,7 +6,7 @@ import { configOf } from '#node/config/config.js'
 import { exposureErrorOf } from '#node/config/protected-mode.js'
 import { test } from '#tap'
 
-const root = fileURLToPath(new URL('../../../../', import.meta.url))
+const root = fileURLToPath(new URL('../../../', import.meta.url))
 const secret = { RINGHOLD_SECRET: '0123456789abcdef0123456789abcdef' }
 const tokens = { RINGHOLD_TOKENS: 'tokens' }
 const tls = { RINGHOLD_TLS_CERT: 'cert.pem', RINGHOLD_TLS_KEY: 'key.pem', RINGHOLD_TLS_CA: 'ca.pem' }

@@ -23,7 +23,7 @@ function advertised(url: string, names: Record<string, string[]>, config: Partia
 }
 
 test('a Swarm task advertises its address in the network of its seeds', async (t) => {
-  const stack = readFileSync(new URL('../../../../deploy/swarm.yml', import.meta.url), 'utf8')
+  const stack = readFileSync(new URL('../../../deploy/swarm.yml', import.meta.url), 'utf8')
   const ofStack = /RINGHOLD_PEER_URL: '(.*)'/.exec(stack)?.[1]?.replace('{{.Task.Name}}', new URL(taskUrl).hostname)
   for (const url of [ofStack as string, `http://cache_node.${taskId}.${taskId}:7101`, `http://${hostname}:7101`])
     t.equal(await advertised(url, running), `http://${overlay}:7101`, url)

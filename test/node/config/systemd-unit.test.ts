@@ -73,7 +73,7 @@ test('a reload sends SIGHUP to the main process', async (t) => {
 })
 
 test('the unit has the settings that the manual quotes for other supervisors', async (t) => {
-  const guide = readFileSync(new URL('../../../../docs/production.md', import.meta.url), 'utf8')
+  const guide = readFileSync(new URL('../../../docs/production.md', import.meta.url), 'utf8')
   const quoted = guide.match(/^[A-Z][a-z]\w+=.*/gm) ?? []
   t.ok(quoted.length > 0)
   for (const line of quoted) t.ok(readFileSync(unitFile, 'utf8').includes(`\n${line}\n`), line)

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 
-export const unitFile = new URL('../../../../deploy/systemd/ringhold@.service', import.meta.url)
+export const unitFile = new URL('../../../deploy/systemd/ringhold@.service', import.meta.url)
 
 /** Returns the words of all lines that assign a setting, without their quotes. */
 export function settingOf(name: string, instance: string): string[] {

@@ -1,7 +1,7 @@
 /** Subscribes over HTTP, and parses the events as the HTML standard prescribes. */
 import { once } from 'node:events'
 import { get, type IncomingMessage } from 'node:http'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import type { Test } from '#tap'
 
 export interface HttpSubscriber {

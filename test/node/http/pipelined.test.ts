@@ -1,7 +1,7 @@
 /** Tests pipelined requests for large values, including connections that break before all replies are sent. */
 import { connect } from 'node:net'
 import type { CacheNode } from '#node/node.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { sharedFleet, startFleet } from '../../integration/in-process-fleet.ts'
 import { areUnused } from '../memory/small-accounts.ts'

@@ -2,7 +2,7 @@
 
 import { request as httpRequest, type IncomingHttpHeaders } from 'node:http'
 import { connect, type Socket } from 'node:net'
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 
 export interface WireReply {
   readonly status: number

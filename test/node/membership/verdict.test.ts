@@ -11,7 +11,7 @@ import {
   verdictOnPause,
   verdictOnReport,
 } from '#node/membership/verdict.js'
-import { brokenInvariantsOf } from '#support/self-checks.js'
+import { brokenInvariantsOf } from '#support/self-checks.ts'
 import { test } from '#tap'
 
 const limitMs = 300_000

@@ -11,7 +11,7 @@ import {
   tickMs,
 } from '#node/memory/account.js'
 import { accountBytesMax, accountSizesFor } from '#node/memory/sizes.js'
-import { brokenInvariantsOf } from '#support/self-checks.js'
+import { brokenInvariantsOf } from '#support/self-checks.ts'
 import { test } from '#tap'
 import { fill } from './small-accounts.ts'
 

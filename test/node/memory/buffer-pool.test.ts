@@ -1,6 +1,6 @@
 import * as fc from 'fast-check'
 import { BufferPool } from '#node/memory/buffer-pool.js'
-import { brokenInvariantsOf, withoutPoison } from '#support/self-checks.js'
+import { brokenInvariantsOf, withoutPoison } from '#support/self-checks.ts'
 import { test } from '#tap'
 import { holds } from '../../property.ts'
 

@@ -3,7 +3,7 @@ import { type AddressInfo, connect, type Socket } from 'node:net'
 import type { FastifyInstance } from 'fastify'
 import { pino } from 'pino'
 import { type ListenerTimeouts, newListener } from '#node/net/listener.js'
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { sendBytes } from '../http/wire.ts'
 

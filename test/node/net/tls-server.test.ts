@@ -15,7 +15,7 @@ import { newListener } from '#node/net/listener.js'
 import type { TlsOptions } from '#node/net/tls-server.js'
 import { tlsAcceptor } from '#node/resp/tls.js'
 import { upgradeTo } from '#node/session/upgrade.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import tap, { type Test, test } from '#tap'
 import { sendBytes } from '../http/wire.ts'
 

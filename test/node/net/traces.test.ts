@@ -2,7 +2,7 @@ import { Writable } from 'node:stream'
 import { pino } from 'pino'
 import { newListener } from '#node/net/listener.js'
 import { commandLog } from '#node/net/traces.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { send } from '../http/wire.ts'
 

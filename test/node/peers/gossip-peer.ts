@@ -13,7 +13,7 @@ import { PeerServer } from '#node/peers/peer-server.js'
 import type { MessageReader } from '#node/peers/protocol.js'
 import { upgradeTo } from '#node/session/upgrade.js'
 import { RingholdError } from '#sdk/protocol/index.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import type { Test } from '#tap'
 import { keyringOf } from './peer-listener.ts'
 

@@ -1,7 +1,7 @@
 import { startNode } from '#node/index.js'
 import { unreadBytesMax } from '#node/peers/connection.js'
 import { FrameWriter } from '#sdk/protocol/index.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { endNode } from '../end-node.ts'
 import { send } from '../http/wire.ts'

@@ -2,7 +2,7 @@
 
 import { pendingMax } from '#node/peers/peer-server.js'
 import type { PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { envelope, peerListener, requester } from './peer-listener.ts'
 

@@ -5,7 +5,7 @@ import { Replicator, type ReplicatorOptions } from '#node/peers/replicator.js'
 import type { ReplicationEngine } from '#node/replication/engine.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { envelope, keyringOf, peerListener } from './peer-listener.ts'
 

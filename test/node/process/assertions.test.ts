@@ -1,8 +1,8 @@
 /** Tests what a failed assertion does to a real node, which runs unbundled so that a preloaded module can plant one. */
 import { fileURLToPath } from 'node:url'
-import { startProcess } from '#support/node-process.js'
-import { brokenInvariantsOf, withoutPoison } from '#support/self-checks.js'
-import { until } from '#support/until.js'
+import { startProcess } from '#support/node-process.ts'
+import { brokenInvariantsOf, withoutPoison } from '#support/self-checks.ts'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 
 const plant = `

@@ -5,7 +5,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { test } from '#tap'
 
-const page = readFileSync(new URL('../../../../docs/changing-settings.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../../docs/changing-settings.md', import.meta.url), 'utf8')
 const [, printed = ''] = /^```sh\n(.*?)^```/ms.exec(page) ?? []
 const main = createRequire(import.meta.url).resolve('@ringhold/cache-node/main')
 

@@ -5,8 +5,8 @@ import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { hangUpWithinMs } from '#node/runtime/terminal.js'
-import { startProcess } from '#support/node-process.js'
-import { until } from '#support/until.js'
+import { startProcess } from '#support/node-process.ts'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 
 const main = createRequire(import.meta.url).resolve('@ringhold/cache-node/main')

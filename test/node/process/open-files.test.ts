@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { connect as connectTls } from 'node:tls'
 import { makeCertificates } from '#cli/fleet/certificates.js'
 import { Ringhold } from '#sdk/index.js'
-import { startProcess } from '#support/node-process.js'
-import { until } from '#support/until.js'
+import { startProcess } from '#support/node-process.ts'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 
 const openFilesMax = 192

@@ -1,8 +1,8 @@
 import { createServer } from 'node:net'
-import { freePorts } from '#support/free-ports.js'
-import { type NodeProcess, startProcess } from '#support/node-process.js'
-import { openTokensFile } from '#support/open-tokens.js'
-import { until } from '#support/until.js'
+import { freePorts } from '#support/free-ports.ts'
+import { type NodeProcess, startProcess } from '#support/node-process.ts'
+import { openTokensFile } from '#support/open-tokens.ts'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 
 /** Occupies a port with a server that accepts connections but never responds, and returns the port. */

@@ -3,7 +3,7 @@ import { unrestrictedGrants } from '#node/pubsub/grants.js'
 import { kinds } from '#node/pubsub/message.js'
 import { Operation, RemoteBroker } from '#node/pubsub/remote-broker.js'
 import { Subscriptions } from '#node/pubsub/subscriptions.js'
-import { brokenInvariantsOf, withoutPoison } from '#support/self-checks.js'
+import { brokenInvariantsOf, withoutPoison } from '#support/self-checks.ts'
 import { test } from '#tap'
 
 const ignore = (): void => {}

@@ -8,7 +8,7 @@ import { Ownership, type TokenState } from '#node/replication/ownership/ownershi
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { sharedParts } from '#node/replication/shared-parts.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
-import { brokenInvariantsOf, withoutPoison } from '#support/self-checks.js'
+import { brokenInvariantsOf, withoutPoison } from '#support/self-checks.ts'
 import { test } from '#tap'
 import { PoisoningMemory } from '../../sim/replication/messages.ts'
 import { SmallNet, type SmallNetOptions, type SmallNode } from './small-net.ts'

@@ -24,7 +24,7 @@ import {
   writeSignal,
   writeTopic,
 } from '#sdk/protocol/index.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { stateFolder } from '../../cli/ringhold.ts'
 import { addNode, agree } from '../../integration/in-process-fleet.ts'

@@ -1,7 +1,7 @@
 import { ByteStore } from '#node/store/byte-store.js'
 import { Segments } from '#node/store/memory/segments.js'
 import type { KeyLocation } from '#node/store/store.js'
-import { brokenInvariantsOf, withoutPoison } from '#support/self-checks.js'
+import { brokenInvariantsOf, withoutPoison } from '#support/self-checks.ts'
 import { test } from '#tap'
 import { removeEntry, writeEntry } from './entries.ts'
 import { smallStore, smallStoreBytes } from './small-store.ts'

@@ -2,7 +2,7 @@ import { setTimeout } from 'node:timers/promises'
 import { createTestFleet } from '#node/testing/test-fleet.js'
 import { Ringhold } from '#sdk/index.js'
 import { lockType } from '#sdk/protocol/index.js'
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import { test } from '#tap'
 import { RedisClient } from '../resp/redis-client.ts'
 

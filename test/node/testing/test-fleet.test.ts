@@ -5,7 +5,7 @@ import { setEnvironmentData, Worker } from 'node:worker_threads'
 import { lineOf } from '@ringhold/cache-node/internal/tokens'
 import { createTestFleet, type TestFleetOptions } from '#node/testing/test-fleet.js'
 import { Ringhold } from '#sdk/index.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { test } from '#tap'
 
 test('a test fleet keeps serving when a node is killed, restarted or frozen', {

@@ -8,7 +8,7 @@ import { buildSync } from 'esbuild'
 import { createTestFleet } from '#node/testing/test-fleet.js'
 import { withRinghold } from '#sdk/adapters/next.js'
 import { Ringhold } from '#sdk/index.js'
-import { freePorts } from '#support/free-ports.js'
+import { freePorts } from '#support/free-ports.ts'
 import { test } from '#tap'
 
 interface Config {

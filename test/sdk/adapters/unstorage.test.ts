@@ -4,7 +4,7 @@ import { createTestFleet } from '#node/testing/test-fleet.js'
 import { msgpack } from '#sdk/adapters/msgpack.js'
 import { ringholdDriver, type UnstorageDriver, type UnstorageOptions } from '#sdk/adapters/unstorage.js'
 import { json, Ringhold } from '#sdk/index.js'
-import { freePorts } from '#support/free-ports.js'
+import { freePorts } from '#support/free-ports.ts'
 import root, { type Test, test } from '#tap'
 
 const fleet = await createTestFleet({ nodes: 1 })

@@ -1,6 +1,6 @@
 import { lateDeletesMax } from '#sdk/call/late/late-deletes.js'
 import { Ringhold, RingholdError } from '#sdk/index.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { fakeFleet, testEachTransport } from '../fake-fleet.ts'
 import { silent } from '../fake-node.ts'

@@ -1,7 +1,7 @@
 import { incompleteWriteMs, RecentWrites } from '#sdk/fleet/recent-writes.js'
 import { Ringhold, type RingholdOptions } from '#sdk/index.js'
 import { HedgeBudget, hedgeBurstMax, requestsPerHedge } from '#sdk/protocol/hedge-budget.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { fakeFleet, testEachTransport } from '../fake-fleet.ts'
 import type { Exchange } from '../fake-session.ts'

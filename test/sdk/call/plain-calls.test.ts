@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http'
 import { Ringhold } from '#sdk/index.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { fakeFleet } from '../fake-fleet.ts'
 

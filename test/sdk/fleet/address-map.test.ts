@@ -1,5 +1,5 @@
 import { type AddressMap, Ringhold, type RingholdError } from '#sdk/index.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { fakeFleet, testEachTransport } from '../fake-fleet.ts'
 
 testEachTransport(

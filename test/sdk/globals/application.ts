@@ -8,7 +8,7 @@ import { createRequire } from 'node:module'
 import { promisify, types } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
 import type * as Sdk from '#sdk/index.js'
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import { changesBetween, globalState } from './global-state.ts'
 
 type Methods = Record<string, (...args: unknown[]) => unknown>

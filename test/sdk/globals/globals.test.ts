@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { test } from '#tap'
 
-const program = fileURLToPath(new URL('application.js', import.meta.url))
+const program = fileURLToPath(new URL('application.ts', import.meta.url))
 
 for (const format of ['import', 'require']) {
   test(`the SDK, its adapters and the testing kit change nothing global (${format})`, async (t) => {

@@ -1,7 +1,7 @@
 import type { CacheNode } from '#node/index.js'
 import { Ringhold, type RingholdOptions } from '#sdk/index.js'
 import { staleMsMax } from '#sdk/transport/invalidation-stream.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { test } from '#tap'
 import { addNode, settle, startFleet } from '../../integration/in-process-fleet.ts'
 import { writeEntry } from '../../node/store/entries.ts'

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { hash32, Ring, type RingInput } from '#sdk/ring/index.js'
 import { test } from '#tap'
 
-const root = new URL('../../../../', import.meta.url)
+const root = new URL('../../../', import.meta.url)
 const file = new URL('sdk/golden/ring-vectors.json', root)
 
 interface Golden {

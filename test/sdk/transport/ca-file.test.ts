@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { connect, createServer } from 'node:tls'
 import { caProblemOf, checkCaFile } from '#sdk/transport/ca-file.js'
-import { issue } from '#support/certificate-chain.js'
+import { issue } from '#support/certificate-chain.ts'
 import tap, { test } from '#tap'
 
 const folder = tap.testdir()

@@ -6,7 +6,7 @@ import { Credentials } from '#sdk/transport/credentials.js'
 import { type Exchanged, HttpExchange } from '#sdk/transport/http.js'
 import { type HttpPool, UndiciPool } from '#sdk/transport/http-pools.js'
 import { PostTransport } from '#sdk/transport/post-transport.js'
-import { patienceMs, until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { attemptOf } from './fake-stream.ts'
 

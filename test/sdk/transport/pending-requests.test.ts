@@ -1,5 +1,5 @@
 import { Ringhold, RingholdError } from '#sdk/index.js'
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import { test } from '#tap'
 import { fakeFleet } from '../fake-fleet.ts'
 

@@ -4,7 +4,7 @@ import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { TlsReader, tlsFilesOf } from '#cli/fleet/tls.js'
 import { optionsFrom } from '#sdk/environment.js'
-import { issue } from '#support/certificate-chain.js'
+import { issue } from '#support/certificate-chain.ts'
 import tap, { type Test, test } from '#tap'
 import { stateFolder } from '../../cli/ringhold.ts'
 

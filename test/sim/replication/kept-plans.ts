@@ -32,7 +32,7 @@ export const outageOfTwo = 'one of two machines with two nodes each loses its ne
 export const brokenLink = 'the link between a coordinator and its replica breaks, and reads are hedged'
 export const rejectedLink = 'a firewall rejects the connections from one node to another'
 
-const lines = readFileSync(new URL('../../../sim/replication/kept-plans.jsonl', import.meta.url), 'utf8').trim()
+const lines = readFileSync(new URL('kept-plans.jsonl', import.meta.url), 'utf8').trim()
 
 export const keptPlans: Readonly<Record<string, Plan>> = Object.fromEntries(
   lines.split('\n').map((line) => {

@@ -47,7 +47,7 @@ export async function runWorkers(options: WorkerPoolOptions): Promise<void> {
 
 async function work(job: Job, children: ChildProcess[], onLine: (line: Line) => void): Promise<void> {
   if (job.seeds.length === 0) return
-  const worker = fileURLToPath(new URL('worker.js', import.meta.url))
+  const worker = fileURLToPath(new URL('worker.ts', import.meta.url))
   const child = spawn(process.execPath, [...v8Flags, worker, JSON.stringify(job)], {
     stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
   })

@@ -2,7 +2,7 @@
 
 import { Cache } from '#sdk/cache.js'
 import type { RingholdOptions, SetOptions } from '#sdk/index.js'
-import { keyed } from '#support/keyed.js'
+import { keyed } from '#support/keyed.ts'
 import { type Test, test } from '#tap'
 import { clientUrlOf } from '../replication/sim-node.ts'
 import { streamOf } from '../replication/streams.ts'

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import fastify from 'fastify'
 import { type Body, bodyReaderOf } from '#node/http/keys/body.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { areUnused, fill, smallAccounts } from '../../memory/small-accounts.ts'
 

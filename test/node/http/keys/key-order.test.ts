@@ -1,7 +1,7 @@
 /** Tests the ordering of pipelined HTTP requests, which are sent on one connection without waiting for replies. */
 
 import type { CacheNode } from '#node/node.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { startFleet } from '../../../integration/in-process-fleet.ts'
 import { fill } from '../../memory/small-accounts.ts'

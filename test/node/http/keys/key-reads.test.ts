@@ -1,5 +1,5 @@
 import type { CacheNode } from '#node/node.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { sharedFleet, startFleet } from '../../../integration/in-process-fleet.ts'
 import { areUnused, fill } from '../../memory/small-accounts.ts'

@@ -1,6 +1,6 @@
 import { Ringhold } from '@ringhold/sdk'
 import { parseTags } from '@ringhold/sdk/internal/protocol'
-import { patienceMs } from '#support/until.js'
+import { patienceMs } from '#support/until.ts'
 import { test } from '#tap'
 import { settle, startFleet } from '../../../integration/in-process-fleet.ts'
 import { send } from '../wire.ts'

@@ -1,7 +1,7 @@
 /** Tests the memory limit for clients that request large HTTP replies and do not read them. */
 import { connect, type Socket } from 'node:net'
 import { overdraftsMax } from '#node/memory/account.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { addNode, settle } from '../../../integration/in-process-fleet.ts'
 import { send } from '../wire.ts'

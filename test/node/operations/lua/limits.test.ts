@@ -127,7 +127,7 @@ test('a script is compiled once, and again after many others have displaced it',
 })
 
 test('without WebAssembly, the runtime can be imported, and a script fails with advice', async (t) => {
-  const program = `import { run } from '${import.meta.resolve('./run.js')}'
+  const program = `import { run } from '${import.meta.resolve('./run.ts')}'
     try { run('return 1') } catch (error) { console.log(error.message) }`
   const flags = ['--jitless', '--input-type=module', '--eval', program]
   const { stdout } = await promisify(execFile)(process.execPath, flags, { env: {} })

@@ -7,7 +7,7 @@ import { heapMemory } from '#node/replication/commands/replica-logs.js'
 import type { ReplicationContext } from '#node/replication/context.js'
 import { Patch } from '#node/replication/patch.js'
 import type { Entry } from '#node/store/store.js'
-import { brokenInvariantsOf } from '#support/self-checks.js'
+import { brokenInvariantsOf } from '#support/self-checks.ts'
 import { test } from '#tap'
 
 /** No case reaches the store. */

@@ -2,7 +2,7 @@
 
 import type { CacheNode } from '#node/index.js'
 import { Ringhold } from '#sdk/index.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import tap, { test } from '#tap'
 import { addNode, agree, settle } from '../../../integration/in-process-fleet.ts'
 import { encoded, RedisClient, roundTtls, type Value } from '../redis-client.ts'

@@ -4,7 +4,7 @@ import { Worker } from 'node:worker_threads'
 import tap, { test } from '#tap'
 import type { Ending, Race } from './rename-races.ts'
 
-const worker = new Worker(new URL('rename-races.js', import.meta.url))
+const worker = new Worker(new URL('rename-races.ts', import.meta.url))
 // A worker that has no request must not keep the process alive.
 worker.unref()
 tap.teardown(() => worker.terminate())

@@ -1,5 +1,5 @@
 import { RingholdError } from '#sdk/protocol/index.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import tap, { type Test, test } from '#tap'
 import { addNode } from '../../../integration/in-process-fleet.ts'
 import { Interceptor } from '../execution/interceptor.ts'

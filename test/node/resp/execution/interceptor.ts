@@ -4,7 +4,7 @@ import type { CacheNode } from '#node/index.js'
 import { type CommandResult, DeferredResult } from '#node/replication/commands/command-result.js'
 import type { NodeCommand } from '#node/replication/node-command.js'
 import type { RingholdError } from '#sdk/protocol/index.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import type { Test } from '#tap'
 
 /** Decides about a command. Undefined lets it run at once. */

@@ -3,7 +3,7 @@
 import type { CacheNode } from '#node/index.js'
 import { tickMs } from '#node/memory/account.js'
 import { pipelineBytesMax } from '#node/resp/execution/pipeline.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import tap, { test } from '#tap'
 import { addNode, agree, settle } from '../../../integration/in-process-fleet.ts'
 import { smallAccounts } from '../../memory/small-accounts.ts'

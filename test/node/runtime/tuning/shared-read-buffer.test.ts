@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { PassThrough } from 'node:stream'
 import { useSharedReadBuffer } from '#node/runtime/tuning/shared-read-buffer.js'
-import { until } from '#support/until.js'
+import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 
 /** Opens a loopback connection, and returns its server side (`near`) and client side (`far`). */
