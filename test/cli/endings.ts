@@ -12,13 +12,12 @@ import { fileURLToPath } from 'node:url'
 import { BackupWriter } from '#cli/backup/backup-writer.js'
 import { StateFolder } from '#cli/local-fleet/state-folder.js'
 import { freePorts } from '#support/free-ports.ts'
-import { plainNode } from '#support/plain-node.ts'
 import { until } from '#support/until.ts'
 import type { Test } from '#tap'
 import { called, type FleetUnderTest, fleetPorts, stateFolder } from './ringhold.ts'
 
 /** The command line that starts the CLI. */
-export const cli = ['env', ...plainNode, fileURLToPath(new URL('../../cli/bin/ringhold.js', import.meta.url))]
+export const cli = [process.execPath, fileURLToPath(new URL('../../cli/bin/ringhold.js', import.meta.url))]
 /** Root needs no user namespace, and could not read a checkout in another user's home directory from within one. */
 const asRoot = process.getuid?.() === 0 ? [] : ['--user', '--map-root-user']
 /** Runs the command after it as process 1 of a new PID namespace, as a container without an init process does. */

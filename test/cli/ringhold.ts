@@ -14,7 +14,6 @@ import { fileURLToPath } from 'node:url'
 import { isAlive } from '#cli/local-fleet/state-folder.js'
 import { run } from '#cli/program.js'
 import { freePorts } from '#support/free-ports.ts'
-import { plainNode } from '#support/plain-node.ts'
 import { until } from '#support/until.ts'
 import type { Test } from '#tap'
 
@@ -33,7 +32,7 @@ export interface RunOptions {
 
 /** Runs a CLI command in a child process, as a user would, and returns its exit code and output. */
 export async function ringhold(words: readonly string[], { env = {}, input = '' }: RunOptions = {}): Promise<Ran> {
-  const child = spawn('env', [...plainNode, bin, ...words], { env: { ...process.env, ...env } })
+  const child = spawn(process.execPath, [bin, ...words], { env: { ...process.env, ...env } })
   const output = { stdout: '', stderr: '' }
   child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
     output.stdout += chunk
@@ -110,7 +109,7 @@ export class FleetUnderTest {
 
   constructor(folder: string, words: readonly string[], env: NodeJS.ProcessEnv = {}) {
     this.folder = folder
-    this.up = spawn('env', [...plainNode, bin, 'up', '--json', ...words], {
+    this.up = spawn(process.execPath, [bin, 'up', '--json', ...words], {
       env: { ...process.env, ...env, RINGHOLD_STATE_DIR: folder },
       stdio: ['ignore', 'pipe', 'pipe'],
     })

@@ -4,7 +4,6 @@ import { once } from 'node:events'
 import { Readable } from 'node:stream'
 import { promisify } from 'node:util'
 import { Ringhold } from '#sdk/index.js'
-import { plainNode } from '#support/plain-node.ts'
 import { patienceMs } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { sharedFleet } from './in-process-fleet.ts'
@@ -65,6 +64,6 @@ test('a loop reads and ends a subscription under --frozen-intrinsics', async (t)
     }
     console.log(client.stats().pubsub.subscriptions)
     await client.close()`
-  const command = [...plainNode, '--frozen-intrinsics', '--input-type=module', '--eval', program]
-  t.equal((await promisify(execFile)('env', command)).stdout, 'hello\n0\n')
+  const words = ['--frozen-intrinsics', '--input-type=module', '--eval', program]
+  t.equal((await promisify(execFile)(process.execPath, words)).stdout, 'hello\n0\n')
 })

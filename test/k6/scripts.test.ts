@@ -6,7 +6,6 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { Fleet } from '#chaos/fleet.ts'
-import { plainNode } from '#support/plain-node.ts'
 import { patienceMs } from '#support/until.ts'
 import { test } from '#tap'
 
@@ -21,7 +20,7 @@ test('all k6 scripts pass against a fleet, including failover with a killed node
     // Kill the last node, so that the first URL in NODES stays reachable.
     if (name === 'failover') setTimeout(() => fleet.kill(2), 500)
     // The runner exits with a non-zero code if a threshold fails, which rejects this promise.
-    const { stdout } = await run('env', [...plainNode, join(import.meta.dirname, 'run.ts'), name], { env })
+    const { stdout } = await run(process.execPath, [join(import.meta.dirname, 'run.ts'), name], { env })
     t.match(stdout, '✓ dropped_iterations', name)
     if (name === 'soak') t.match(stdout, '✓ ringhold_writes: count>0')
     if (name === 'limiter') t.match(stdout, /allowed +\d\d?\.\d\d %/, 'some requests are denied')

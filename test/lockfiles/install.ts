@@ -20,10 +20,9 @@ import {
 
 const isLocked = process.env.NEWEST_LIBRARIES !== '1'
 
-/** The environment of an installer. tap's loader hooks in NODE_OPTIONS would break the TypeScript compiler. */
+/** The environment of an installer. */
 export const installerEnv: NodeJS.ProcessEnv = {
   ...process.env,
-  NODE_OPTIONS: '',
   npm_config_audit: 'false',
   npm_config_fund: 'false',
   // npm's cache has the locked versions after one run, but its lists of versions may lack the newest ones.

@@ -5,7 +5,6 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
-import { plainNode } from '#support/plain-node.ts'
 import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { fleetOf, keysIn, numbered } from '../cli/backup/backup-fleet.ts'
@@ -62,7 +61,7 @@ test('a backup that cannot be completed leaves no file, and keeps the earlier on
   writeFileSync(file, 'earlier')
   const isUntouched = () => t.strictSame([readdirSync(folder), readFileSync(file, 'utf8')], [['backup'], 'earlier'])
   const start = (shell: string) => {
-    const child = execFile('sh', ['-c', `${shell} exec env "$@"`, 'sh', ...plainNode, bin, 'backup', file, ...flags])
+    const child = execFile('sh', ['-c', `${shell} exec "$@"`, 'sh', process.execPath, bin, 'backup', file, ...flags])
     let stderr = ''
     child.stderr?.on('data', (chunk) => {
       stderr += chunk
@@ -94,7 +93,7 @@ test('a dump that may lack entries exits with an error', async (t) => {
   const { nodes, client, flags } = await fleetOf(t, 2, { copies: 1 })
   await client.setMany(numbered(15_000))
   // The dump cannot finish before its output is read.
-  const child = spawn('env', [...plainNode, bin, 'dump', ...flags])
+  const child = spawn(process.execPath, [bin, 'dump', ...flags])
   const [stderr, ended] = [text(child.stderr), once(child, 'close')]
   await once(child.stdout, 'readable')
   await nodes[1]?.cut()

@@ -5,7 +5,6 @@ import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
-import { plainNode } from '#support/plain-node.ts'
 import t, { type Test, test } from '#tap'
 
 const run = promisify(execFile)
@@ -31,7 +30,7 @@ const benchmarks = {
 
 for (const [name, words] of Object.entries(benchmarks)) {
   test(`npm run bench -- ${name} prints measurements`, { timeout }, async (t) => {
-    const { stdout } = await run('env', [...plainNode, 'bench/main.js', name, ...words], { cwd: root })
+    const { stdout } = await run(process.execPath, ['bench/main.js', name, ...words], { cwd: root })
     t.match(stdout, /\d/)
   })
 }
@@ -42,14 +41,14 @@ test('npm run bench -- read-through replays a trace, and counts one query for ea
   const ids = [1, 2, 1, 2, 1, 2, 1, 3, 2, 4, 3, 1]
   const trace = join(t.testdir({ trace: Buffer.from(ids.flatMap((id) => [0, 0, 0, id])) }), 'trace')
   const words = ['read-through', '--trace', trace, '--processes', '2', '--invalidate', '0']
-  const { stdout } = await run('env', [...plainNode, 'bench/main.js', ...words], { cwd: root })
+  const { stdout } = await run(process.execPath, ['bench/main.js', ...words], { cwd: root })
   for (const client of ['ringhold', 'ringhold-near', 'node-redis', 'node-redis-cluster', 'node-redis-csc'])
     t.match(stdout, new RegExp(`^${client}( +[\\d,]+){5} +2$`, 'm'))
 })
 
 test("npm run bench -- web-service compares each of Ringhold's clients with node-redis", { timeout }, async (t) => {
   const words = ['web-service', '--rounds', '1', '--seconds', '0.05', '--warm-up', '0.05']
-  const { stdout } = await run('env', [...plainNode, 'bench/main.js', ...words], { cwd: root })
+  const { stdout } = await run(process.execPath, ['bench/main.js', ...words], { cwd: root })
   for (const client of ['ringhold', 'ringhold-checked', 'ringhold-one-copy', 'ringhold-near'])
     t.match(stdout, new RegExp(`^${client}( +[\\d,]+){3} +[\\d.]+ × \\([\\d.]+ to [\\d.]+\\)$`, 'm'))
 })
@@ -63,13 +62,13 @@ interface Compared {
 async function peers(t: Test, folder: string, words: readonly string[]): Promise<Compared> {
   const json = join(folder, 'results.json')
   const brief = ['--only', 'ringhold', '--seconds', '0.02', '--rounds', '1', '--json', json]
-  const { stdout } = await run('env', [...plainNode, 'bench/main.js', ...brief, ...words], { cwd: root })
+  const { stdout } = await run(process.execPath, ['bench/main.js', ...brief, ...words], { cwd: root })
   t.match(stdout, /op\/s +client µs\/op +server µs\/op +p50 ms +p99 ms/)
   return JSON.parse(readFileSync(json, 'utf8')).compared[0]
 }
 
 test('npm run bench -- replication loses no call or entry, and prints its figures', { timeout }, async (t) => {
-  const { stdout } = await run('env', [...plainNode, 'bench/main.js', 'replication', '--quick'], { cwd: root })
+  const { stdout } = await run(process.execPath, ['bench/main.js', 'replication', '--quick'], { cwd: root })
   t.match(stdout, /PASS {2}no call fails or misses with a replication factor of 2.*ratio: \d/s)
   t.match(stdout, /PASS {2}each key is stored on exactly its coordinator and replicas.*mebibytesPerSecond: \d/s)
 })
@@ -129,7 +128,7 @@ test("npm run bench --against runs the other build's SDK and nodes at every secu
 test('npm run bench counts at least three messages for a single replicated write', { timeout }, async (t) => {
   const json = join(t.testdir(), 'results.json')
   const words = ['--parts', 'counts', '--servers', '3', '--scenario', 'writes, 1 in', '--seconds', '0.05']
-  await run('env', [...plainNode, 'bench/main.js', ...words, '--rounds', '1', '--json', json], { cwd: root })
+  await run(process.execPath, ['bench/main.js', ...words, '--rounds', '1', '--json', json], { cwd: root })
   const [{ messages, readsAndWrites, heapBytes }] = JSON.parse(readFileSync(json, 'utf8')).counts
   t.ok(messages >= 3, 'the record, its acknowledgement and the reply')
   t.ok(readsAndWrites >= 6, 'the nodes also read three messages')
@@ -142,7 +141,7 @@ test('the probe of the counts includes the heap bytes that were already collecte
     for (let count = 0; count < 50_000; count++) globalThis.last = new Array(1_000).fill(0.5)
   }).send('ready')`
   const probe = pathToFileURL(join(root, 'bench/peers/counts-probe.js')).href
-  const child = spawn('env', [...plainNode, '--import', probe, '--eval', program], { stdio: ['ignore', 2, 2, 'ipc'] })
+  const child = spawn(process.execPath, ['--import', probe, '--eval', program], { stdio: ['ignore', 2, 2, 'ipc'] })
   t.teardown(() => child.kill())
   const heapBytes = async (): Promise<number> => {
     child.send('report')

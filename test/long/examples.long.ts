@@ -12,7 +12,6 @@ import { mkdir, readdir, readFile, realpath, rm, writeFile } from 'node:fs/promi
 import { basename, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { isFree } from '#support/free-ports.ts'
-import { plainNode } from '#support/plain-node.ts'
 import { requirePrograms } from '#support/programs.ts'
 import { patienceMs, until } from '#support/until.ts'
 import t, { type Test, test } from '#tap'
@@ -53,9 +52,9 @@ const client = await Ringhold.connect({ nodes: ['http://127.0.0.1:7001'], cache:
 
 /** Returns the arguments for `env` that run an example, given its code and a file that holds the code. */
 function commandFor(language: string, code: string, file: string): string[] {
-  if (language === 'js') return [...plainNode, file]
+  if (language === 'js') return [process.execPath, file]
   if (language === 'python') return ['python3', '-c', code]
-  return ['-u', 'NODE_OPTIONS', 'bash', '-c', `${untilFailure}${code}`]
+  return ['bash', '-c', `${untilFailure}${code}`]
 }
 
 requirePrograms('curl', 'python3', 'redis-cli')

@@ -26,7 +26,7 @@ export interface StartedFleet {
 export async function npmStart(t: Test): Promise<StartedFleet> {
   const [{ port, peerPort, respPort }, [consolePort]] = await Promise.all([fleetPorts(), freePorts(1)])
   const flags = `--port ${port} --peer-port ${peerPort} --resp-port ${respPort} --console-port ${consolePort}`
-  const env = { ...process.env, NODE_OPTIONS: '', RINGHOLD_STATE_DIR: stateFolder(t), NO_COLOR: '1' }
+  const env = { ...process.env, RINGHOLD_STATE_DIR: stateFolder(t), NO_COLOR: '1' }
   const shell = spawn('bash', ['-c', `${terminal} exec npm start -- ${flags}`], { cwd: root, env, detached: true })
   const closed = once(shell, 'close')
   const interrupt = async (): Promise<void> => {

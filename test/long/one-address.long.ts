@@ -17,8 +17,7 @@ for (const transport of ['stream', 'post']) {
       {
         folder,
         log: join(folder, `../.tap/logs/one-address-${transport}.log`),
-        // tap adds --no-warnings to NODE_OPTIONS, which would hide the warning that is checked below.
-        env: { ...process.env, NODE_OPTIONS: '', ALL_CASES: '', ONE_ADDRESS: transport },
+        env: { ...process.env, ALL_CASES: '', ONE_ADDRESS: transport },
         flags: [],
         limits: { stallMs: 110_000, graceMs: 5_000 },
         // The gate runs the tests that need direct routing.

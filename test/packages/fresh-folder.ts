@@ -40,7 +40,7 @@ export class FreshFolder {
     await cp(join(root, folder), path, { recursive: true, filter })
     const selection = workspaces.flatMap((workspace) => ['--workspace', workspace])
     // The test run has built the packages, and installed.long.ts checks their `prepack` scripts.
-    await unhooked('npm', ['pack', '--ignore-scripts', ...selection, '--pack-destination', path], root)
+    await outputOf('npm', ['pack', '--ignore-scripts', ...selection, '--pack-destination', path], root)
     const packed = (await readdir(path)).filter((file) => file.endsWith('.tgz'))
     const sdk = packed.find((file) => file.includes('sdk')) as string
     await npmInstall(project, path, ['--ignore-scripts', ...packed.map((file) => `./${file}`)])
@@ -57,7 +57,7 @@ export class FreshFolder {
   run(command: string | readonly string[], variables: Readonly<Record<string, string>> = {}): Promise<string> {
     const [program = '', ...args] = typeof command === 'string' ? command.split(' ') : command
     const file = program === 'node' ? process.execPath : resolve(this.path, 'node_modules/.bin', program)
-    return unhooked(file, args, this.path, { NODES: this.node, SEED: `${seed}`, ...variables })
+    return outputOf(file, args, this.path, { NODES: this.node, SEED: `${seed}`, ...variables })
   }
 }
 
@@ -66,11 +66,11 @@ export function printedBy(text: string): string {
   return [...text.matchAll(/→ ([^→\n]+?) *(?=→|$)/gm)].map(([, line]) => `${line}\n`).join('')
 }
 
-/** Runs a program without tap's loader hooks, which break the TypeScript compiler and add their own output. */
-function unhooked(program: string, args: readonly string[], cwd: string, variables = {}): Promise<string> {
+/** Runs a program, and returns its stdout and stderr without colours. */
+function outputOf(program: string, args: readonly string[], cwd: string, variables = {}): Promise<string> {
   const options = { cwd, env: { ...process.env, ...variables }, timeout: patienceMs * 5 }
   return new Promise((resolve, reject) => {
-    execFile('env', ['-u', 'NODE_OPTIONS', program, ...args], options, (error, stdout, stderr) =>
+    execFile(program, args, options, (error, stdout, stderr) =>
       error ? reject(new Error(`${error.message}\n${stdout}`)) : resolve(stripVTControlCharacters(stdout + stderr)),
     )
   })

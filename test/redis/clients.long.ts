@@ -24,10 +24,10 @@ const [cert = '', key = '', ca = '', tokens = ''] = ['node.pem', 'node-key.pem',
   join(folder, name),
 )
 
-/** Runs a program in the temporary folder without tap's loader hooks, and returns its stdout and stderr. */
+/** Runs a program in the temporary folder, and returns its stdout and stderr. */
 async function run(...words: readonly string[]): Promise<string> {
   const options = { cwd: folder, timeout: 2 * patienceMs }
-  const { stdout, stderr } = await promisify(execFile)('env', ['-u', 'NODE_OPTIONS', ...words], options)
+  const { stdout, stderr } = await promisify(execFile)('env', words, options)
   return stdout + stderr
 }
 
@@ -101,7 +101,7 @@ test("Socket.IO's Redis adapter and BentoCache's Redis bus connect three process
 /** Starts a throttled NestJS application on database 16 of each port. Returns a function that sends a request to one. */
 async function startThrottlers(t: Test, ports: readonly (number | undefined)[]) {
   const words = [process.execPath, 'nest-throttler.js', ...ports.map((port) => `redis://127.0.0.1:${port}/16`)]
-  const child = spawn('env', ['-u', 'NODE_OPTIONS', ...words], { cwd: folder })
+  const child = spawn('env', words, { cwd: folder })
   t.teardown(() => void child.kill())
   const errors = text(child.stderr)
   const { value } = await createInterface({ input: child.stdout })[Symbol.asyncIterator]().next()
@@ -177,7 +177,7 @@ test('20 clients that add with WATCH lose and double nothing in a rolling restar
     [process.execPath, 'watch.js'],
     ['venv/bin/python', 'watch.py'],
   ].map((words) => {
-    const child = spawn('env', ['-u', 'NODE_OPTIONS', ...words, ...ports], {
+    const child = spawn('env', [...words, ...ports], {
       cwd: folder,
       stdio: ['pipe', 'pipe', 'inherit'],
     })

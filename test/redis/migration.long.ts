@@ -5,14 +5,13 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { Redis } from 'ioredis'
 import { Ringhold } from '#sdk/index.js'
-import { plainNode } from '#support/plain-node.ts'
 import { test } from '#tap'
 import { addNode, startFleet } from '../integration/in-process-fleet.ts'
 import { startRedis } from './servers.ts'
 
 async function runScript(...words: string[]) {
   const script = join(import.meta.dirname, '../../examples/copy-from-redis.mjs')
-  const child = spawn('env', [...plainNode, script, ...words])
+  const child = spawn(process.execPath, [script, ...words])
   const [stdout, stderr, [code]] = await Promise.all([text(child.stdout), text(child.stderr), once(child, 'exit')])
   return { stdout, stderr, code }
 }

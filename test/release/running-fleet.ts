@@ -6,7 +6,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { freePorts } from '#support/free-ports.ts'
-import { plainNode } from '#support/plain-node.ts'
 
 export interface UpEvent {
   readonly event: string
@@ -36,7 +35,7 @@ export class RunningFleet {
     this.#folder = folder
     this.env = { PATH: process.env.PATH, RINGHOLD_STATE_DIR: folder }
     const ports = portFlags.flatMap((flag, at) => [flag, `${port + at * portsEach}`])
-    this.#up = spawn('env', [...plainNode, launcher, 'up', '--json', '--nodes', `${nodes}`, ...ports], {
+    this.#up = spawn(process.execPath, [launcher, 'up', '--json', '--nodes', `${nodes}`, ...ports], {
       env: this.env,
       stdio: ['ignore', 'pipe', 'inherit'],
     })

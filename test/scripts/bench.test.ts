@@ -12,8 +12,7 @@ import { test } from '#tap'
 const root = resolve(import.meta.dirname, '../..')
 
 function bench(...words: string[]) {
-  const env = { ...process.env, NODE_OPTIONS: '' }
-  return spawnSync(process.execPath, ['bench/main.js', ...words], { cwd: root, env, encoding: 'utf8' })
+  return spawnSync(process.execPath, ['bench/main.js', ...words], { cwd: root, encoding: 'utf8' })
 }
 
 test('--help lists the same benchmarks as bench/README.md', async (t) => {

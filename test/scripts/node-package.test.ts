@@ -1,5 +1,4 @@
 import { execFileSync } from 'node:child_process'
-import { plainNode } from '#support/plain-node.ts'
 import { test } from '#tap'
 
 const script = new URL('../../scripts/program-versions.js', import.meta.url)
@@ -12,6 +11,6 @@ test('the scripts name the npm package that has Node.js for this system', async 
   ]) {
     const system = JSON.stringify({ platform: { value: platform }, arch: { value: arch } })
     const program = `Object.defineProperties(process, ${system}); import('${script}').then((m) => console.log(m.nodePackage))`
-    t.equal(execFileSync('env', [...plainNode, '--eval', program], { encoding: 'utf8' }), `${name}\n`)
+    t.equal(execFileSync(process.execPath, ['--eval', program], { encoding: 'utf8' }), `${name}\n`)
   }
 })

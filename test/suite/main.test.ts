@@ -65,6 +65,10 @@ test("a test's own timeout is off under a debugger", async (t) => {
   t.match(node('--inspect=127.0.0.1:0', join(t.testdir({ 'a.test.ts': source }), 'a.test.ts')), { status: 0 })
 })
 
+test("a test's child process prints its warnings", async (t) => {
+  t.match(node('--eval', "process.emitWarning('a probable mistake')"), { stderr: /Warning: a probable mistake/ })
+})
+
 test('npx tap names the command that runs a test', async (t) => {
   t.match(node('node_modules/.bin/tap', 'test/suite/strict-match.test.ts'), { status: 2, stderr: /npm test -- FILE/ })
 })

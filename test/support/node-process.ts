@@ -8,7 +8,6 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { selfChecks, violated } from '@ringhold/sdk/internal/protocol'
 import type { Test } from 'tap'
-import { plainNode } from './plain-node.ts'
 import { until } from './until.ts'
 
 const main = createRequire(import.meta.url).resolve('@ringhold/cache-node/main')
@@ -62,7 +61,7 @@ export class NodeProcess {
     this.url = `http://${RINGHOLD_HOST}:${RINGHOLD_PORT}`
     this.peerUrl = `http://${RINGHOLD_HOST}:${RINGHOLD_PEER_PORT}`
     const imports = [...ownPreloads, ...preload].flatMap((url) => ['--import', url])
-    const words = ['env', ...plainNode, ...flags, ...imports, program, ...args]
+    const words = [process.execPath, ...flags, ...imports, program, ...args]
     if (openFilesMax !== undefined) words.unshift('sh', '-c', `ulimit -n ${openFilesMax} && exec "$@"`, 'sh')
     const [command, ...rest] = namespace === undefined ? words : ['ip', 'netns', 'exec', namespace, ...words]
     this.child = spawn(command as string, rest, {

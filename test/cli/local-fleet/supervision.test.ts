@@ -6,7 +6,6 @@ import { fileURLToPath } from 'node:url'
 import { tryThis } from '#cli/local-fleet/example-commands.js'
 import { isFree } from '#cli/local-fleet/port-check.js'
 import { isAlive } from '#cli/local-fleet/state-folder.js'
-import { plainNode } from '#support/plain-node.ts'
 import { requirePrograms } from '#support/programs.ts'
 import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
@@ -52,7 +51,7 @@ test('up supervises its nodes', async (t) => {
       '--log-dir',
       join(fleet.folder, 'elsewhere'),
     ]
-    const up = spawn('env', [...plainNode, bin, ...words], { env: { ...process.env, RINGHOLD_STATE_DIR: folder } })
+    const up = spawn(process.execPath, [bin, ...words], { env: { ...process.env, RINGHOLD_STATE_DIR: folder } })
     t.teardown(() => up.kill('SIGKILL'))
     const output = { stdout: '', stderr: '' }
     up.stdout.on('data', (chunk) => {
@@ -144,7 +143,7 @@ test('Ctrl-C during startup stops all nodes', async (t) => {
 
 /** Runs a shell command in the repository root, as a user who pastes it would, and returns its stdout. */
 async function shell(t: Test, line: string, path = pathWithNpx(t)): Promise<string> {
-  const child = spawn('env', ['-u', 'NODE_OPTIONS', 'sh', '-c', line], {
+  const child = spawn('sh', ['-c', line], {
     cwd: fileURLToPath(new URL('../../..', import.meta.url)),
     env: { ...process.env, PATH: path },
   })
