@@ -212,9 +212,9 @@ export class Ringhold extends CacheClass {
   /**
    * Rejects new calls, ends all subscriptions, waits up to `timeoutMs` (default: 5,000) for the calls in flight, and
    * closes all connections. It aborts the signals of `withLock` jobs. A job, a loader or an `update` function that is
-   * running can still make the calls that it awaits directly. Its calls reject if they run through a queue, such as
-   * p-limit or a DataLoader, or in the callback of a timer or an event. The default timeout starts after a burst's
-   * writes.
+   * running can still make calls, also through a mutex or a promise queue. They reject only in a callback that has an
+   * unrelated async context, such as the listener of an event that other code emits. The default timeout starts after
+   * a burst's writes.
    */
   async close({ timeoutMs }: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
     if (timeoutMs === undefined) return this.#engine.close(closeTimeoutMs, true)

@@ -1,5 +1,6 @@
 /** Tests that `close` waits for calls of several steps, and rejects the calls that begin after it. */
 
+import { EventEmitter } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { KeyvRinghold } from '#sdk/adapters/keyv.js'
 import { cacheHandler } from '#sdk/adapters/next.js'
@@ -131,6 +132,56 @@ test('while a client closes, its loaders can make calls, and other code cannot',
   open()
   t.strictSame(await Promise.all([loading, updating, closing]), [[1, 2], 1, undefined])
   t.strictSame(await other.getMany(['page', 'sum']), [[1, 2], 1])
+})
+
+test('while a client closes, a loader, an update function and a job can make calls from behind a queue', async (t) => {
+  let last: Promise<unknown> = Promise.resolve()
+  const ways: Record<string, (job: () => Promise<unknown>) => Promise<unknown>> = {
+    'a mutex': (job) => {
+      last = last.then(job, job)
+      return last
+    },
+    'a timer': (job) => new Promise((resolve) => setTimeout(() => resolve(job()))),
+    'a promise with a second handler': (job) => {
+      const result = job()
+      result.catch(() => {})
+      return result
+    },
+  }
+  for (const [name, through] of Object.entries(ways)) {
+    const client = await Ringhold.connect(await optionsOf())
+    await client.set('currency', 'EUR')
+    const { open, opened } = gate()
+    let running = 0
+    const seen: unknown[] = []
+    const work = async () => {
+      running++
+      return seen.push(await through(() => opened.then(later).then(() => client.get('currency'))))
+    }
+    const calls = [
+      client.getOrSet(`load behind ${name}`, work),
+      client.update(`update behind ${name}`, work),
+      // `close` aborts the job's signal, so the call rejects although the job finishes.
+      t.rejects(client.withLock(`job behind ${name}`, work), { code: 'RINGHOLD_CLOSED' }),
+    ]
+    await until(() => running === calls.length, 'the functions')
+    const closing = client.close({ timeoutMs: patienceMs })
+    await t.rejects(client.get('currency'), closed, `${name}: other code is rejected`)
+    open()
+    await Promise.all([...calls, closing])
+    t.strictSame(seen, ['EUR', 'EUR', 'EUR'], name)
+  }
+})
+
+test("while a client closes, a loader's listener is rejected if other code emits its event", async (t) => {
+  const client = await Ringhold.connect(await optionsOf())
+  const events = new EventEmitter()
+  const load = () => new Promise((resolve) => events.once('go', () => resolve(client.get('a'))))
+  const loading = client.getOrSet('listening', load)
+  await until(() => events.listenerCount('go') === 1, 'the loader')
+  const closing = client.close({ timeoutMs: patienceMs })
+  events.emit('go')
+  await Promise.all([t.rejects(loading, closed), closing])
 })
 
 test('a function that outlives the client ends its update at once, and its load at the timeout', async (t) => {

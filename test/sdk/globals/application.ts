@@ -234,7 +234,7 @@ await use(
   { [Symbol.asyncIterator]: () => subscription[Symbol.asyncIterator]().next(), close: [], [Symbol.dispose]: [] },
   ['failOpen', 'confirm', 'receive', 'gap', 'end'],
 )
-// A call that a job makes while its client closes is recognized by its stack trace, which involves hooks on `Error`.
+// A call that a job makes while its client closes is recognized by its async context.
 let closed: Promise<void> | undefined
 await open.update('closing', async () => {
   closed ??= open.close({ timeoutMs: patienceMs })
