@@ -39,8 +39,8 @@ export class ReusedBufferSocket {
 }
 
 /**
- * Returns Node's own HTTP client for a URL's scheme, loaded on first use and without an `import`. Since Node 22,
- * importing node:http also loads Node's copy of undici for the module's WebSocket export, which costs 14 MiB of memory.
+ * Returns Node's own HTTP client for a URL's scheme, loaded on first use and without an `import`. Importing node:http
+ * would also load Node's copy of undici for the module's WebSocket export, which costs 14 MiB of memory.
  */
 export function builtinClientOf(url: string): Pick<typeof import('node:http'), 'Agent' | 'request'> {
   return url.startsWith('https:') ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http')

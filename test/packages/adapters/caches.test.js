@@ -13,7 +13,7 @@ import { createStorage } from 'unstorage'
 import memory from 'unstorage/drivers/memory'
 import { expect, test, vi } from 'vitest'
 import { compare, longDurationsMs, oddKeys } from './comparison.js'
-import { all, emptyCache } from './support.js'
+import { emptyCache } from './support.js'
 
 /** Each store under test has two namespaces or mounts. This generator picks the one that an operation uses. */
 const side = fc.constantFrom(0, 1)
@@ -34,7 +34,10 @@ test.each(keyvSetups)('Keyv %s behaves as with its own store, setup %#', async (
   const key = fc.constantFrom(...oddKeys, 'shop:a', 'shop::a', 'shops:a')
   const both = (store) => ['shop', 'shops'].map((namespace) => new Keyv({ ...options, namespace, store: store() }))
   // Keyv 5's own store keeps an expired entry until it is read, and until then `delete` reports that it existed.
-  const written = async (keyv, result) => [await result, version === '5' && sorted(await all(keyv.iterator()))]
+  const written = async (keyv, result) => [
+    await result,
+    version === '5' && sorted(await Array.fromAsync(keyv.iterator())),
+  ]
   await compare(
     () => {
       const cache = emptyCache()
@@ -54,7 +57,7 @@ test.each(keyvSetups)('Keyv %s behaves as with its own store, setup %#', async (
       delete: [(keyvs, at, key) => keyvs[at].delete(key), side, key],
       deleteMany: [(keyvs, at, keys) => keyvs[at].deleteMany(keys), side, listOf(key)],
       clear: [(keyvs, at) => keyvs[at].clear(), side],
-      iterator: [async (keyvs, at) => sorted(await all(keyvs[at].iterator())), side],
+      iterator: [async (keyvs, at) => sorted(await Array.fromAsync(keyvs[at].iterator())), side],
     },
   )
 })
@@ -80,7 +83,7 @@ test.each([
   await Promise.all([shop.set('a', { list: [1] }, 3_600_000), shop.set('b', 2), other.set('a', 3)])
   expect(await shop.get(['a', 'b', 'c'])).toEqual([{ list: [1] }, 2, undefined])
   expect([await shop.delete('b'), await shop.has('b'), await shop.has('a')]).toEqual([true, false, true])
-  expect(await all(shop.iterator())).toEqual([['a', { list: [1] }]])
+  expect(await Array.fromAsync(shop.iterator())).toEqual([['a', { list: [1] }]])
   await shop.clear()
   expect([await shop.get('a'), await other.get('a')]).toEqual([undefined, 3])
 })

@@ -20,7 +20,7 @@ import { Keyv as Keyv6 } from 'keyv6'
 import * as flexible from 'rate-limiter-flexible'
 import { createStorage } from 'unstorage'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { all, client, emptyCache, nodes } from './support.js'
+import { client, emptyCache, nodes } from './support.js'
 
 const patience = { timeout: 50_000, interval: 10 }
 
@@ -131,7 +131,7 @@ test.each([
   })
   await writer.set({ key: 'lamp', value: 35, skipBusNotify: true })
   expect(await reader.get({ key: 'lamp' })).toBe(35)
-  expect(await all(cache.keys())).toEqual([`${driver.prefix ?? store.prefix}:prices:lamp`])
+  expect(await Array.fromAsync(cache.keys())).toEqual([`${driver.prefix ?? store.prefix}:prices:lamp`])
   vi.spyOn(failing, 'publish').mockRejectedValueOnce(new RingholdError('RINGHOLD_QUEUE_FULL'))
   await writer.set({ key: 'lamp', value: 40 })
   await expect.poll(() => reader.get({ key: 'lamp' }), patience).toBe(40)

@@ -10,7 +10,7 @@ import Fastify from 'fastify'
 import * as flexible from 'rate-limiter-flexible'
 import { expect, test, vi } from 'vitest'
 import { compare, longDurationsMs, oddKeys } from './comparison.js'
-import { all, emptyCache, serve } from './support.js'
+import { emptyCache, serve } from './support.js'
 
 const minute = 60_000
 
@@ -67,7 +67,7 @@ test('limiters of express-rate-limit share their counters only with an equal pol
   const statuses = []
   for (const at of [0, 1, 1, 2, 3, 4, 5, 6, 7]) statuses.push((await fetch(`${url}/${at}`)).status)
   expect(statuses).toEqual([200, 200, 200, 200, 200, 429, 429, 200, 429])
-  expect((await all(cache.keys())).sort()).toEqual([
+  expect((await Array.fromAsync(cache.keys())).sort()).toEqual([
     'own:ada',
     ...['1/120000', '1/60000', '2/60000', 'dynamic/60000'].map((policy) => `rate-limit:${policy}:ada`),
   ])

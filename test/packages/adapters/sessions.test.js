@@ -11,7 +11,7 @@ import Fastify from 'fastify'
 import { expect, test, vi } from 'vitest'
 import { compare, longDurationsMs, oddKeys } from './comparison.js'
 import { endOtherSessions } from './end-other-sessions.ts'
-import { all, Browser, client, emptyCache, serve } from './support.js'
+import { Browser, client, emptyCache, serve } from './support.js'
 
 /** The lifetime of the session cookie in milliseconds. */
 const maxAge = 60_000
@@ -36,7 +36,7 @@ test('express-session', async () => {
   expect(await browser.ask('/visit')).toBe(1)
   expect(await browser.ask('/visit')).toBe(2)
   expect(await browser.ask('/look')).toBe(2)
-  const [[id, { cookie }]] = await all(cache.entries())
+  const [[id, { cookie }]] = await Array.fromAsync(cache.entries())
   // `originalMaxAge` can be below `maxAge`, because express-session computes it from two readings of the clock.
   expect(cookie).toEqual(JSON.parse(JSON.stringify(savedCookie)))
   expect((await cache.getEntry(id)).ttlMs).toBeGreaterThan(maxAge / 2)

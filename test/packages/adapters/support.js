@@ -48,10 +48,3 @@ export class Browser {
     return response.json()
   }
 }
-
-/** Collects an async iterable into an array, like `Array.fromAsync` in Node.js 22 and later. */
-export async function all(things) {
-  const list = []
-  for await (const thing of things) list.push(thing)
-  return list
-}

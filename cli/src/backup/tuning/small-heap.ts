@@ -12,7 +12,7 @@ let timer: NodeJS.Timeout | undefined
 
 /**
  * Sets V8 flags that keep the heap small while entries stream through the process. By default, V8 lets the young
- * generation grow to 128 MiB (Node 24), and the old one to four times its size.
+ * generation grow to 128 MiB, and the old one to four times its size.
  */
 export function keepHeapSmall(): void {
   if (timer !== undefined) return

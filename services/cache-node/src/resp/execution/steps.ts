@@ -54,10 +54,6 @@ export interface StepHost {
   changed(step: Step): void
 }
 
-/**
- * The abstract steps assign their fields in the constructor, and have no `#private` members. Once a class field has been
- * defined on more than four subclasses, V8 in Node.js 20 takes about 50 times as long for it as for an assignment.
- */
 export abstract class Step {
   /** A 'deferred' step starts only when the replies of all earlier steps have been written. */
   declare state: 'waiting' | 'running' | 'deferred' | 'done'

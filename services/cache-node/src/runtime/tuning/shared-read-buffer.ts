@@ -3,7 +3,7 @@
  * 64 KiB for every read, however small, passes it through a readable stream and leaves it to the garbage collector.
  * That is a quarter of the node's CPU time for a single command.
  *
- * `net.connect()` has the `onread` option for this, but as of Node 24 accepted connections have no equivalent. This
+ * `net.connect()` has the `onread` option for this, but accepted connections have no equivalent. This
  * module therefore sets the internal socket fields that the option would set. On an untested version of Node.js, chunks
  * arrive as 'data' events, so callers must handle those too.
  */

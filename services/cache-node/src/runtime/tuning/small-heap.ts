@@ -2,8 +2,7 @@
  * Sets V8 flags that keep the heap small. Import this module first. A node's memory budget does not allow for a large
  * heap, and nothing on the heap grows with the number of entries.
  *
- * - The young generation keeps the size that it has when this module loads. By default it grows to 32 MiB (Node 20) or
- *   128 MiB (Node 24).
+ * - The young generation keeps the size that it has when this module loads. By default it grows to 128 MiB.
  * - The old generation is collected after growing by 25% or 8 MiB. By default it may grow to four times its size.
  * - Pretenuring is off. Otherwise V8 sees writes that wait for replicas as long-lived, and allocates all later writes
  *   in the old generation.

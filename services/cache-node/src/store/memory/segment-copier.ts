@@ -5,7 +5,7 @@
 import { copyBytes } from './copy-bytes.ts'
 import type { Segments } from './segments.ts'
 
-/** Up to this length, a loop is faster than a bulk copy. On Node 20, it takes 1 ns per byte against 32 ns per call. */
+/** Up to this length, a loop is faster than a bulk copy. */
 const loopBytesMax = 24
 
 export class SegmentCopier {
