@@ -1,6 +1,6 @@
 /** Explains a low hit ratio: adds up the nodes' recent misses by cache and cause, and says what would help. */
 import { checkCacheName } from '@ringhold/sdk/internal/protocol'
-import type { Finding } from '../fleet/finding.ts'
+import type { Finding } from '../doctor/finding.ts'
 import { fetchJson, type RequestOptions } from '../fleet/node-api.ts'
 import type { Seed, Survey } from '../fleet/survey.ts'
 import type { Target } from '../fleet/target.ts'

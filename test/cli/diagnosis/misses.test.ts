@@ -1,7 +1,7 @@
 import { askFleet } from '#cli/diagnosis/ask-fleet.js'
 import { evictionNoticesOf, type FleetMisses, mergeMisses, type NodeMisses } from '#cli/diagnosis/misses.js'
 import { missingNotes } from '#cli/diagnosis/missing-nodes.js'
-import type { Finding } from '#cli/fleet/finding.js'
+import type { Finding } from '#cli/doctor/finding.js'
 import { fetchJson } from '#cli/fleet/node-api.js'
 import type { CacheNode } from '#node/index.js'
 import { Ringhold } from '#sdk/index.js'

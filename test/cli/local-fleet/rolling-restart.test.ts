@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { gatherEvidence } from '#cli/fleet/evidence.js'
+import { gatherEvidence } from '#cli/doctor/evidence.js'
 import { askForConsole, askSupervisor } from '#cli/local-fleet/control-client.js'
 import { needsSpare, overfullNode } from '#cli/local-fleet/restart-capacity.js'
 import { RollingRestart, type RollingRestartOptions } from '#cli/local-fleet/rolling-restart.js'

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Finding } from '#cli/fleet/finding.js'
+import type { Finding } from '#cli/doctor/finding.js'
 import { lineOf } from '#node/auth/token-list.js'
 import { scriptBytesMax } from '#node/operations/lua/limits.js'
 import { operate } from '#node/operations/operate.js'

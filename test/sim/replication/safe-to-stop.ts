@@ -4,8 +4,8 @@
  * token keeps the command waiting. docs/internals/faults.md names every exception, under "Settled too early".
  */
 import type { Topology } from '@ringhold/sdk/internal/protocol'
-import type { Evidence } from '#cli/fleet/diagnosis.js'
-import { unreadinessOf } from '#cli/fleet/readiness.js'
+import type { Evidence } from '#cli/doctor/diagnosis.js'
+import { unreadinessOf } from '#cli/doctor/readiness.js'
 import { mergeMembers } from '#cli/fleet/survey.js'
 import type { History } from './history.ts'
 import { cacheName } from './keys.ts'

@@ -1,10 +1,10 @@
 /** The Overview view: fleet-wide statistics, the member list, hot keys, subscribers and refused Redis commands. */
 
+import { keyspaceAdvice } from '../../doctor/keyspace.ts'
+import { type LargeCollection, largeCollectionAdvice } from '../../doctor/large-collections.ts'
+import type { OversizedKey } from '../../doctor/oversized-keys.ts'
+import type { RefusedCommand } from '../../doctor/refused-commands.ts'
 import type { HotKey } from '../../fleet/hot-keys.ts'
-import { keyspaceAdvice } from '../../fleet/keyspace.ts'
-import { type LargeCollection, largeCollectionAdvice } from '../../fleet/large-collections.ts'
-import type { OversizedKey } from '../../fleet/oversized-keys.ts'
-import type { RefusedCommand } from '../../fleet/refused-commands.ts'
 import { bytesText, countText, latencyText, percentText } from '../../output/format.ts'
 import type { Sample } from '../fleet-feed.ts'
 import type { FleetSnapshot, NodeSnapshot } from '../fleet-snapshot.ts'

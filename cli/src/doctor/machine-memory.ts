@@ -1,9 +1,9 @@
 /** Reports the machines whose nodes may together use more memory than the machine has, for `doctor` and the console. */
 import { containerBytesFor, memoryBytesFor } from '@ringhold/cache-node/internal/settings'
+import type { NodeStats } from '../fleet/node-api.ts'
 import { bytesText, listText } from '../output/format.ts'
 import { printable } from '../output/terminal.ts'
 import { type Finding, notice } from './finding.ts'
-import type { NodeStats } from './node-api.ts'
 
 /** The size of the fleet that `ringhold up` starts by default. That of Compose is slightly smaller. */
 const trial = { nodes: 5, memoryBytes: 256 * 2 ** 20 }

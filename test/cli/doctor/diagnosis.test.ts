@@ -1,9 +1,9 @@
 import type { Status } from '@ringhold/sdk/internal/membership'
-import { diagnose, type Evidence, strictFindings } from '#cli/fleet/diagnosis.js'
+import { diagnose, type Evidence, strictFindings } from '#cli/doctor/diagnosis.js'
 import type { NodeHealth } from '#cli/fleet/node-api.js'
 import type { SurveyedMember } from '#cli/fleet/survey.js'
 import { test } from '#tap'
-import { statsWith, surveyOf, topologyOf } from './topologies.ts'
+import { statsWith, surveyOf, topologyOf } from '../fleet/topologies.ts'
 
 const names = ['a', 'b', 'c']
 const alive: Record<string, Status> = { a: 'alive', b: 'alive', c: 'alive' }

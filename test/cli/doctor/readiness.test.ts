@@ -1,10 +1,10 @@
 import type { Status } from '@ringhold/sdk/internal/membership'
 import { summaryOf } from '#cli/commands/doctor.js'
-import type { Evidence } from '#cli/fleet/diagnosis.js'
+import type { Evidence } from '#cli/doctor/diagnosis.js'
+import { unreadinessOf } from '#cli/doctor/readiness.js'
 import type { NodeStats } from '#cli/fleet/node-api.js'
-import { unreadinessOf } from '#cli/fleet/readiness.js'
 import { test } from '#tap'
-import { surveyOf, topologyOf } from './topologies.ts'
+import { surveyOf, topologyOf } from '../fleet/topologies.ts'
 
 interface NodeB {
   readonly status?: Status

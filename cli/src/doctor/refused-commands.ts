@@ -1,8 +1,9 @@
 /** Combines the nodes' counts of refused Redis commands into one list for the fleet. */
+
+import type { NodeStats } from '../fleet/node-api.ts'
 import { countText } from '../output/format.ts'
 import { tableOf } from '../output/table.ts'
 import { printable } from '../output/terminal.ts'
-import type { NodeStats } from './node-api.ts'
 
 export interface RefusedCommand {
   readonly command: string

@@ -1,6 +1,6 @@
 /** A finding of `ringhold doctor`, which the console shows too. */
 import type { NoticeName, operationNotices } from '@ringhold/cache-node/internal/settings'
-import type { NodeNotice } from './node-api.ts'
+import type { NodeNotice } from '../fleet/node-api.ts'
 
 export interface Finding {
   /** A stable identifier that scripts can rely on. */

@@ -1,8 +1,9 @@
 /** The findings about who may connect. Each node decides that alone, but serves the keys of the whole fleet. */
+
+import type { AccessStats, NodeStats } from '../fleet/node-api.ts'
 import { listText } from '../output/format.ts'
 import { printable } from '../output/terminal.ts'
 import { type Finding, notice } from './finding.ts'
-import type { AccessStats, NodeStats } from './node-api.ts'
 
 type StatsByNode = ReadonlyMap<string, NodeStats>
 type NodeAccess = AccessStats & { readonly name: string }

@@ -1,12 +1,12 @@
 /** The findings about a fleet that serves, but could lose entries or has lost some, for `doctor` and the console. */
 import { isLocalHost } from '@ringhold/cache-node/internal/settings'
 import { maxWeight } from '@ringhold/sdk/ring'
+import type { NodeStats } from '../fleet/node-api.ts'
 import { bytesText, listText, percentText, plural } from '../output/format.ts'
 import { printable } from '../output/terminal.ts'
 import { brokenLinksOf, linkFindings } from './broken-links.ts'
 import { type Finding, type FindingCode, notice } from './finding.ts'
 import { machineMemoryFindings } from './machine-memory.ts'
-import type { NodeStats } from './node-api.ts'
 import { type DomainFailure, domains, type PlacedNode, type Survival, sumOver } from './survival.ts'
 
 type StatsByNode = ReadonlyMap<string, NodeStats>

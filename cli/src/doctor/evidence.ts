@@ -1,8 +1,9 @@
 /** Collects every node's topology, statistics and health, from which `doctor` and `wait` judge a fleet. */
+
+import { fetchHealth, fetchStats, type RequestOptions, timedOutReason } from '../fleet/node-api.ts'
+import { type SurveyedMember, shownStatus, surveyFleet } from '../fleet/survey.ts'
+import type { Target } from '../fleet/target.ts'
 import type { Evidence } from './diagnosis.ts'
-import { fetchHealth, fetchStats, type RequestOptions, timedOutReason } from './node-api.ts'
-import { type SurveyedMember, shownStatus, surveyFleet } from './survey.ts'
-import type { Target } from './target.ts'
 
 /** Queries all members. Rejects like `surveyFleet` if no seed responds. */
 export async function gatherEvidence(seeds: readonly string[], requestOptions: RequestOptions): Promise<Evidence> {

@@ -1,9 +1,10 @@
 /** The check of `ringhold wait`: a pure function that decides from the nodes' responses whether a fleet has formed. */
+
+import { agreementOf } from '../fleet/agreement.ts'
+import type { NodeStats } from '../fleet/node-api.ts'
+import { shownStatus, splitsOf, viewsOf } from '../fleet/survey.ts'
 import { plural } from '../output/format.ts'
-import { agreementOf } from './agreement.ts'
 import type { Evidence } from './diagnosis.ts'
-import type { NodeStats } from './node-api.ts'
-import { shownStatus, splitsOf, viewsOf } from './survey.ts'
 
 /**
  * Returns the reason why the fleet is not ready, or undefined if it is. A fleet is ready if at least `count` nodes are

@@ -1,9 +1,9 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pino } from 'pino'
-import { accessFindings } from '#cli/fleet/access-findings.js'
-import { diagnose, type Evidence, strictFindings } from '#cli/fleet/diagnosis.js'
-import { gatherEvidence } from '#cli/fleet/evidence.js'
+import { accessFindings } from '#cli/doctor/access-findings.js'
+import { diagnose, type Evidence, strictFindings } from '#cli/doctor/diagnosis.js'
+import { gatherEvidence } from '#cli/doctor/evidence.js'
 import type { AccessStats } from '#cli/fleet/node-api.js'
 import { unrestricted } from '#node/auth/principal.js'
 import { lineOf } from '#node/auth/token-list.js'
@@ -12,7 +12,7 @@ import { accessOf } from '#node/status.js'
 import { patienceMs } from '#support/until.ts'
 import { test } from '#tap'
 import { addNode, agree } from '../../integration/in-process-fleet.ts'
-import { statsWith, surveyOf, topologyOf } from './topologies.ts'
+import { statsWith, surveyOf, topologyOf } from '../fleet/topologies.ts'
 
 const off = { hasTls: false, hasCa: false, isTlsMutual: false, isTlsOptional: false, isInsecure: false }
 const guarded = { ...off, isExposed: true, servesAnonymous: false, hasTokens: true, tokensDigest: 'one' }

@@ -1,8 +1,9 @@
 /** Describes the links on which one node cannot reach another, for `doctor` and the console. */
+
+import type { BrokenLink, NodeStats } from '../fleet/node-api.ts'
 import { listText } from '../output/format.ts'
 import { printable } from '../output/terminal.ts'
 import { type Finding, notice } from './finding.ts'
-import type { BrokenLink, NodeStats } from './node-api.ts'
 
 const causes = new Map([
   ['unresolved', 'the host name does not resolve'],

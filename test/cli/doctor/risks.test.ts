@@ -1,11 +1,11 @@
 import { ringOf } from '@ringhold/sdk/internal/protocol'
 import { summaryOf } from '#cli/commands/doctor.js'
 import { snapshotOf } from '#cli/console/fleet-snapshot.js'
-import { diagnose, type Evidence, strictFindings } from '#cli/fleet/diagnosis.js'
-import { isProblem } from '#cli/fleet/finding.js'
-import { survivalOf, survivalSentences } from '#cli/fleet/survival.js'
+import { diagnose, type Evidence, strictFindings } from '#cli/doctor/diagnosis.js'
+import { isProblem } from '#cli/doctor/finding.js'
+import { survivalOf, survivalSentences } from '#cli/doctor/survival.js'
 import { test } from '#tap'
-import { statsWith, surveyOf } from './topologies.ts'
+import { statsWith, surveyOf } from '../fleet/topologies.ts'
 
 /** One node: its placement, and changes to its statistics. */
 type Row = { readonly machine?: string | undefined; readonly zone?: string; readonly weight?: number } & Record<

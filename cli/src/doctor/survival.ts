@@ -5,10 +5,10 @@
  */
 import { ringOf, type Topology } from '@ringhold/sdk/internal/protocol'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
+import type { NodeStats } from '../fleet/node-api.ts'
+import { type Survey, viewsOf } from '../fleet/survey.ts'
 import { listText, percentText } from '../output/format.ts'
 import { printable } from '../output/terminal.ts'
-import type { NodeStats } from './node-api.ts'
-import { type Survey, viewsOf } from './survey.ts'
 
 /** The kinds of failure domain, smallest first. */
 export const domains = ['node', 'machine', 'zone'] as const
