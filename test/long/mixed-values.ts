@@ -1,6 +1,6 @@
-/** Checks that the SDKs of two versions share values, if the newer one follows the changelog's upgrade step. */
+/** Checks that the SDKs of two versions share values. */
 import { isDeepStrictEqual } from 'node:util'
-import { json, Ringhold, typedJson } from '@ringhold/sdk'
+import { Ringhold, typedJson } from '@ringhold/sdk'
 import * as fc from 'fast-check'
 import type { Test } from '#tap'
 import type { RollingFleet } from '../end-to-end/rolling-fleet.ts'
@@ -14,7 +14,6 @@ export async function checkMixedValues(t: Test, fleet: RollingFleet, release: st
   const options = { ...clientOptionsFor(fleet), cache: 'values' }
   await using previous = await released.Ringhold.connect(options)
   await using current = await Ringhold.connect(options)
-  const upgrading = current.cache('values', { codec: json })
   const previousTyped = previous.cache('values', { codec: released.typedJson })
   const storedOf = async () => {
     const { contentType, value = [] } = (await current.getBytes('k')) ?? {}
@@ -28,23 +27,23 @@ export async function checkMixedValues(t: Test, fleet: RollingFleet, release: st
   t.capture(process, 'emitWarning')
 
   const actsAlike = async (value: unknown) => {
-    if (await isRefused(previous.set('k', value))) return isRefused(upgrading.set('k', value))
+    if (await isRefused(previous.set('k', value))) return isRefused(current.set('k', value))
     const [stored, expected] = [await storedOf(), await previous.get('k')]
-    await upgrading.set('k', value)
-    for (const cache of [previous, upgrading, current, previous])
+    await current.set('k', value)
+    for (const cache of [previous, current, previous])
       if (!isDeepStrictEqual(await cache.update('k', (it) => it), expected) || (await storedOf()) !== stored)
         return false
     return true
   }
   const values = fc.oneof(typedValues, freezableValues)
-  await t.resolves(fc.assert(fc.property(values, actsAlike), { seed }), 'with json, both write and read alike')
+  await t.resolves(fc.assert(fc.property(values, actsAlike), { seed }), 'both write and read alike')
 
   const staysTheSame = async (value: unknown) => {
     await previousTyped.set('k', value)
     const expected = await previous.get('k')
     for (const cache of [current, current.cache('values', { codec: typedJson }), previousTyped])
       if (!isDeepStrictEqual(await cache.update('k', (it) => it), expected)) return false
-    return isDeepStrictEqual(await upgrading.get('k'), expected)
+    return isDeepStrictEqual(await current.get('k'), expected)
   }
   await t.resolves(fc.assert(fc.property(values, staysTheSame), { seed }), 'stored typed values keep their meaning')
 

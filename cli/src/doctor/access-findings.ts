@@ -34,9 +34,8 @@ export function uncheckedTokens(stats: StatsByNode): Finding[] {
   return [notice('access-unchecked', namesOf(hidden), text, advice)]
 }
 
-/** Leaves out the nodes of the previous version, which do not report these settings. */
 function accessIn(stats: StatsByNode): NodeAccess[] {
-  return [...stats].flatMap(([name, { access }]) => (access ? { ...access, name } : []))
+  return [...stats].map(([name, { access }]) => ({ ...access, name }))
 }
 
 function differingVariables(nodes: readonly NodeAccess[]): Finding[] {

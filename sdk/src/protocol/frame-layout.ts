@@ -126,7 +126,7 @@ export const frameFlags = {
    */
   hitCopies: 4,
   reason: 16,
-  /** On a get: a hit may have an empty value. Nodes of 0.11.0 ignore the flag, and send the value. */
+  /** On a get: a hit may have an empty value. */
   omitValue: 16,
   /**
    * `ackOne` acknowledges a write when one node has stored it, and `ackNone` as soon as it is accepted. With neither

@@ -88,17 +88,6 @@ function count(net: SmallNet, at: readonly string[], between: (page: number) => 
   return found
 }
 
-/** Makes some nodes ignore `isCounting` in the requests of their peers, as nodes of 0.11.0 do. */
-function ignoreCounting(net: SmallNet, names: () => readonly string[]): void {
-  for (const [name, { engine }] of net.nodes) {
-    const receive = engine.receive.bind(engine)
-    engine.receive = (id, envelope, request, moment) => {
-      const isIgnored = request.type === 'scan' && names().includes(name)
-      return receive(id, envelope, isIgnored ? { ...request, isCounting: false } : request, moment)
-    }
-  }
-}
-
 /** Stores the keys directly on their owners, because so many writes would be slow. */
 function fill(net: SmallNet, keys: readonly string[]): void {
   const { ring } = net.node('a').engine
@@ -136,26 +125,14 @@ test('a count is exact while one node joins and another crashes', async (t) => {
   t.ok(pages > 3, 'the count had to wait')
 })
 
-test('a count is exact if some nodes reply with keys, and a page ends inside a ring token', async (t) => {
+test('a count is exact if one ring token has more keys than a page', async (t) => {
   const net = fleetWithKeys(['a', 'b', 'c'])
   const { ring } = net.node('a').engine
   const token = ring.token(net.keyOf('a', ['b']))
   const crowded: string[] = []
   for (let at = 1_000; crowded.length < 40; at++) if (ring.token(`key-${at}`) === token) crowded.push(`key-${at}`)
   fill(net, crowded)
-  let old = ['b', 'c']
-  ignoreCounting(net, () => old)
-  const total = keyCount + crowded.length
-  const { keys, listed, pages } = count(net, ['a'])
-  t.equal(keys, total)
-  t.ok(listed > crowded.length && listed < total, `${listed} keys were listed`)
-  for (let upgradedAt = 0; upgradedAt < pages; upgradedAt++) {
-    old = ['b', 'c']
-    const upgrade = (page: number) => {
-      if (page === upgradedAt) old = ['c']
-    }
-    t.equal(count(net, ['a'], upgrade).keys, total, `b is upgraded after page ${upgradedAt}`)
-  }
+  t.equal(count(net, ['a']).keys, keyCount + crowded.length)
 })
 
 test('a scan for a clear also returns the keys that only a replica or a leaving node holds', async (t) => {

@@ -54,7 +54,7 @@ export type LocalScanRequest = Omit<ScanRequest, 'cache'> & Pick<TokenKeysReques
 
 export interface ScanPage {
   readonly keys: readonly Uint8Array[]
-  /** With `isCounting`, the number of the page's keys that are not in `keys`. */
+  /** With `isCounting`, the number of the page's keys. `keys` is then empty. */
   readonly unlisted?: number
   /**
    * The scan position at which to continue, or undefined after the last page. If the position has not advanced, the

@@ -147,8 +147,8 @@ export class Scans {
   /** Counts the keys of a cache, or those with a prefix. */
   async count(what: Selection, caller?: Requester): Promise<number> {
     let count = 0
-    const visit = ({ keys, unlisted = 0 }: ScanPage): void => {
-      count += keys.length + unlisted
+    const visit = ({ unlisted = 0 }: ScanPage): void => {
+      count += unlisted
     }
     await this.#eachPage(what, { keysMax, isCounting: true, caller, visit })
     return count

@@ -185,8 +185,8 @@ function emptyKeyError(cure: string): RingholdError {
 }
 
 /**
- * Returns whether a request comes from the SDK, which clears without `all=true` because nodes of 0.11.0 refuse it, or
- * from that version's console. Other clients name their fleet too, so it takes a second mark. A proxy may change one.
+ * Returns whether a request comes from the SDK or the CLI of 0.12.0, which clear without `all=true`. Other clients name
+ * their fleet too, so it takes a second mark. A proxy may change one.
  */
 function isOwnClient({ url, headers }: IncomingMessage): boolean {
   const agent = headers['user-agent']
