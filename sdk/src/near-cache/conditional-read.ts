@@ -1,12 +1,11 @@
 /**
- * A read for an adapter that keeps decoded values itself. It makes the version check of a near cache with `ttlMs: 0`,
- * so the node leaves out an unchanged value, and the result is never stale.
+ * A read for an adapter that keeps decoded values itself. It makes a version check (version-check.ts), so the
+ * node leaves out an unchanged value, and the result is never stale.
  */
 import { copyOf } from '../codecs/codec.ts'
-import { freshOf, type GetCommand, ReceivedHit } from '../protocol/index.ts'
+import { freshOf, type GetCommand } from '../protocol/index.ts'
 import type { ResultDecoder } from '../result-decoder.ts'
-import type { InvalidationStream } from '../transport/invalidation-stream.ts'
-import type { ValueOrigin } from './near-cache.ts'
+import { isUnchanged, streamOf, type ValueOrigin } from './version-check.ts'
 
 /** The key of the cache's method for such a read. */
 export const readIfChanged: unique symbol = Symbol.for('ringhold.readIfChanged')
@@ -17,11 +16,10 @@ export type ConditionalRead =
 
 export const conditionalDecoder: ResultDecoder<GetCommand, ConditionalRead> = {
   read(outcome) {
-    const received = outcome instanceof ReceivedHit ? outcome : undefined
-    if (received?.isKnown) return 'unchanged'
+    if (isUnchanged(outcome)) return 'unchanged'
     const fresh = freshOf(outcome)
     if (fresh.type !== 'hit') return undefined
-    const stream = received?.stream as InvalidationStream | undefined
+    const stream = streamOf(outcome)
     return { bytes: copyOf(fresh.value), origin: stream && { version: fresh.version, stream } }
   },
   whenUnreachable: undefined,

@@ -32,6 +32,7 @@ import { isTraced, nearCacheChannel, traceNearHits } from '../tracing/channels.t
 import type { InvalidationStream } from '../transport/invalidation-stream.ts'
 import { Doorkeeper } from './doorkeeper.ts'
 import type { NearCaches } from './near-caches.ts'
+import { completed, isUnchanged, lastingKeyOf, streamOf, VersionCheck } from './version-check.ts'
 
 /** The options of a near cache, with defaults applied. */
 export type NearCacheSettings = Readonly<Record<keyof NearCacheOptions, number>>
@@ -191,22 +192,22 @@ export class NearCache {
       return outcome
     }
     return this.#checksEveryRead
-      ? this.#applyChecked(outcome, key, watch as VersionCheck)
+      ? this.#applyChecked(outcome, key, watch as VersionCheck<NearEntry>)
       : this.#applyWatched(outcome, key, watch as PendingGet)
   }
 
-  #applyChecked(outcome: ReceivedHit, key: string, { kept }: VersionCheck): Hit {
-    if (outcome.isKnown && kept !== undefined) {
+  #applyChecked(outcome: ReceivedHit, key: string, { kept }: VersionCheck<NearEntry>): Hit {
+    if (isUnchanged(outcome) && kept !== undefined) {
       this.unchanged++
-      return kept.completing(outcome)
+      return completed(outcome, kept.value, kept.decoded)
     }
     const size = this.#sizeOf(key, outcome)
     const isKept = outcome.stream !== undefined && this.#admits(key, size)
     const entry = isKept || isSharedType(outcome.contentType) ? this.#entryOf(keptOf(outcome).hit, key) : undefined
     if (entry === undefined) return outcome
-    entry.stream = outcome.stream as InvalidationStream | undefined
+    entry.stream = streamOf(outcome)
     if (isKept) this.#keep(key, entry, size)
-    return entry.completing(outcome)
+    return completed(outcome, entry.value, entry.decoded)
   }
 
   #applyWatched(outcome: ReceivedHit, key: string, { kept, heardBy, requested }: PendingGet): Hit | Miss {
@@ -239,8 +240,7 @@ export class NearCache {
   }
 
   #keep(key: string, entry: NearEntry, size: number): void {
-    // The key is copied, because V8 keeps the whole string from which it may have been cut.
-    this.#entries.set(Buffer.from(key).toString(), entry, { size })
+    this.#entries.set(lastingKeyOf(key), entry, { size })
   }
 
   #admits(key: string, size: number): boolean {
@@ -259,28 +259,6 @@ export class NearCache {
     } catch {
       return undefined
     }
-  }
-}
-
-/** The version of a value, and the stream of the node that has sent it. */
-export type ValueOrigin = Pick<NearEntry, 'version' | 'stream'>
-
-/**
- * The state of a get in flight with `ttlMs: 0`. Only the node process that has sent the cached value may confirm it,
- * because two fleets, or the two sides of a network partition, can give one version to different values.
- */
-export class VersionCheck<Kept extends ValueOrigin = NearEntry> implements Watching {
-  readonly kept: Kept | undefined
-  readonly isVersionOnly = true
-  heardBy: InvalidationStream | undefined = undefined
-
-  constructor(kept: Kept | undefined) {
-    this.kept = kept
-  }
-
-  get version(): Version {
-    const { kept, heardBy } = this
-    return heardBy !== undefined && kept?.stream?.sharesNodeWith(heardBy) ? kept.version : 0
   }
 }
 
@@ -361,11 +339,6 @@ export class NearEntry implements Hit {
     return this.expiresMs === Number.POSITIVE_INFINITY
       ? undefined
       : Math.max(0, Math.ceil(this.expiresMs - this.#runtime.now()))
-  }
-
-  /** Returns a node's reply with this entry's value. Like the reply, it is valid only until the next one is read. */
-  completing({ contentType, version, ttlMs, tags }: Hit): Hit & { readonly decoded: unknown } {
-    return { type: 'hit', contentType, version, ttlMs, tags, value: this.value, decoded: this.decoded }
   }
 
   /**
