@@ -1,5 +1,6 @@
 /** The state that all caches of one client share: the engine, and the features that stand on it. */
 import { channel } from 'node:diagnostics_channel'
+import { LocalLimits } from './collections/local-limits.ts'
 import type { Engine, EngineStats, Feature } from './engine.ts'
 import { Loads } from './loading/singleflight.ts'
 import { Locks, lockClockOf } from './locking/locks.ts'
@@ -19,12 +20,21 @@ export interface ClientState {
   readonly updates: UpdateQueues
   readonly pubsub: PubSub
   readonly locks: Locks
+  readonly localLimits: LocalLimits
 }
 
 export function clientStateOf(engine: Engine): ClientState {
   const pubsub = engine.attach(new PubSub(engine))
   const locks = engine.attach(new Locks(lockClockOf(engine.runtime)))
-  const state = { engine, pubsub, locks, loads: new Loads(engine.runtime), updates: new UpdateQueues(engine.runtime) }
+  const localLimits = new LocalLimits(engine.runtime, engine.limits)
+  const state = {
+    engine,
+    pubsub,
+    locks,
+    localLimits,
+    loads: new Loads(engine.runtime),
+    updates: new UpdateQueues(engine.runtime),
+  }
   engine.attach(timeFollowerOf(state))
   return state
 }
@@ -35,7 +45,7 @@ const advances = channel(timeAdvanceChannel)
 const reloadWait = { timeoutMs: 1_000, executed: 'no', detail: 'a background reload is still running' } as const
 
 /** Returns the feature with which a connected client follows `advance` of its test fleet. */
-function timeFollowerOf({ engine, locks, loads }: ClientState): Feature {
+function timeFollowerOf({ engine, locks, loads, localLimits }: ClientState): Feature {
   let isSubscribed = false
   const follow = (message: unknown) => {
     const advance = message as TimeAdvance
@@ -48,6 +58,7 @@ function timeFollowerOf({ engine, locks, loads }: ClientState): Feature {
     if (advance.phase === 'before') return void advance.lockHolders.push(...locks.running.keys())
     engine.near.emptyAll()
     loads.ageFailures(advance.ms)
+    localLimits.advance(advance.ms)
   }
   return {
     ringChanged() {

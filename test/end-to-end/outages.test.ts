@@ -44,6 +44,7 @@ function adapterCallsOf(t: Test, client: Ringhold): [call: () => Promise<unknown
   const [storage, sessions, bus] = [ringholdDriver({ cache: client }), sessionStore(client), new BentoBus({ client })]
   const [pages, components] = [new (cacheHandler(client))(), cacheComponentsHandler(client)]
   const [express, fastify] = [limits.expressRateLimitStore(client), new (limits.fastifyRateLimitStore(client))({})]
+  express.init({ windowMs: 1_000, limit: 5 })
   const limiter = new (limits.flexibleRateLimiter(client, flexible))({ points: 5, duration: 1 })
   const namespace = { name: '/', server: { encoder: { encode: () => [] } }, sockets: new Map() }
   const sockets = createAdapter(client)(namespace)

@@ -4,11 +4,12 @@ import type { CacheContext } from '../cache-context.ts'
 import { errorOfCommand } from '../call/failed-calls.ts'
 import { type CallOptions, type CallSettings, checkNames, givenSettings, noOptions } from '../call-options.ts'
 import { type CountedSet, deleteCommand, minCopiesOf, storedKeyOf } from '../commands.ts'
-import { checkOperation, RingholdError } from '../protocol/index.ts'
+import { checkOperation, RingholdError, type TokenRequest, takeTokens } from '../protocol/index.ts'
 import { keyBusyRetryMs, type ResultDecoder } from '../result-decoder.ts'
 import { deleteDecoder } from '../results.ts'
 import { readNames, unchanged } from './collection.ts'
-import { sendRead, sendWrite, writeDecoder } from './send.ts'
+import type { LocalLimits } from './local-limits.ts'
+import { type OperationCall, sendRead, sendWrite, writeDecoder } from './send.ts'
 
 /** A token bucket. It starts full, so one period can allow up to `burst` + `limit` requests. */
 export interface LimitPolicy {
@@ -42,9 +43,11 @@ export interface LimitResult {
   readonly retryAfterMs: number
   /** Milliseconds until the bucket is full again. */
   readonly resetAfterMs: number
-  /** Present if the request is allowed only because the call failed open. */
+  /** Present if the call failed open, so that a bucket in this process has allowed or denied the request. */
   readonly reason?: 'unreachable'
 }
+
+type LimiterContext = CacheContext & { readonly localLimits: LocalLimits }
 
 const policyNames = new Set(['limit', 'periodMs', 'burst'])
 const consumeNames = new Set([...readNames, 'cost', 'minCopies'])
@@ -55,13 +58,14 @@ const consumeNames = new Set([...readNames, 'cost', 'minCopies'])
  * Limiters with one name share their buckets, so give each policy its own name.
  */
 export class Limiter {
-  readonly #context: CacheContext
+  readonly #context: LimiterContext
   readonly #name: string
   readonly #policy: { readonly limit: number; readonly periodMs: number; readonly burst: number }
-  readonly #decoder: ResultDecoder<CountedSet, LimitResult>
+  /** Its result is undefined if the call fails open, unless the key is busy. */
+  readonly #decoder: ResultDecoder<CountedSet, LimitResult | undefined>
 
   /** @internal Use `cache.limiter(name, policy)`. */
-  constructor(context: CacheContext, name: string, policy: LimitPolicy) {
+  constructor(context: LimiterContext, name: string, policy: LimitPolicy) {
     checkPart(name, 'name')
     checkNames(policy, policyNames, 'a limiter')
     const { limit, periodMs, burst = limit } = policy
@@ -69,17 +73,16 @@ export class Limiter {
     this.#context = context
     this.#name = name
     this.#policy = { limit, periodMs, burst }
-    const open = { allowed: true, limit, remaining: burst, retryAfterMs: 0, resetAfterMs: 0, reason: 'unreachable' }
     const busy = { allowed: false, limit, remaining: 0, retryAfterMs: keyBusyRetryMs, resetAfterMs: keyBusyRetryMs }
-    this.#decoder = { ...writeDecoder(Object.freeze(open) as LimitResult), whenKeyBusy: Object.freeze(busy) }
+    this.#decoder = { ...writeDecoder<LimitResult | undefined>(undefined), whenKeyBusy: Object.freeze(busy) }
   }
 
   /**
    * Takes tokens from an ID's bucket if it has enough. A denial is a result, and takes nothing. An outage rejects the
-   * call, or with `failOpen` allows the request. More calls for one ID than the client can complete in time are not an
-   * outage: the excess rejects, or with `failOpen` is denied.
+   * call. With `failOpen`, a bucket in this process decides instead, which starts full and has the same policy. More calls
+   * for one ID than the client can complete in time are not an outage: the excess rejects, or with `failOpen` is denied.
    *
-   * That denial has `retryAfterMs: 1000`. With `failOpen`, the request is still allowed if the failure may have another
+   * That denial has `retryAfterMs: 1000`. The bucket in this process still decides if the failure may have another
    * cause: the key's node has just failed or stalled, the waiting calls fit into one round trip, or the whole client
    * has reached `inFlightMax`.
    */
@@ -89,8 +92,7 @@ export class Limiter {
     const { cost = 1 } = options
     const operation = { type: 'limiter.consume', limit, periodMs, burst, cost } as const
     const minCopies = minCopiesOf(options)
-    const { whenUnreachable, whenKeyBusy } = this.#decoder
-    // A limiter that fails open allows every request, so it waits behind a burst even if it only reads.
+    // A limiter that fails open knows only its own process, so it waits behind a burst even if it only reads.
     if (cost === 0 || cost > burst) call.settings = { ...call.settings, waitsFor: 'bursts' }
     if (limit === 0 || Math.max(1, cost) > burst) {
       // The client decides this itself, because the request must be denied in an outage too.
@@ -98,22 +100,36 @@ export class Limiter {
       const denial = { allowed: false, limit, remaining: 0, retryAfterMs: periodMs, resetAfterMs: 0 }
       if (limit === 0 || burst === 0) return denial
       const deny = ({ remaining, resetAfterMs }: LimitResult) => ({ ...denial, remaining, resetAfterMs })
-      return await sendRead(call, { ...operation, cost: 0 }, deny, denial)
+      const denied = await sendRead(call, { ...operation, cost: 0 }, deny, undefined, denial)
+      return denied ?? this.#consumeLocally(call, operation)
     }
-    if (cost === 0) return await sendRead(call, operation, unchanged<LimitResult>, whenUnreachable, whenKeyBusy)
-    return await sendWrite(call, operation, this.#decoder, minCopies)
+    const result = await (cost === 0
+      ? sendRead(call, operation, unchanged<LimitResult>, undefined, this.#decoder.whenKeyBusy)
+      : sendWrite(call, operation, this.#decoder, minCopies))
+    this.#context.localLimits.dropIfExpired()
+    return result ?? this.#consumeLocally(call, operation)
   }
 
-  /** Refills an ID's bucket, and returns whether any tokens were missing. */
+  /** Refills an ID's bucket in the fleet and in this process, and returns whether the fleet's lacked any tokens. */
   async reset(id: string, options: CallOptions = noOptions): Promise<boolean> {
-    const { engine, target } = this.#context
+    const { engine, target, localLimits } = this.#context
     const settings = this.#settingsOf(options, readNames)
     const command = deleteCommand(target, this.#keyOf(id), noOptions)
+    localLimits.delete(target.cache, command.key)
     try {
       return await engine.calls.run(command, settings, deleteDecoder)
     } catch (error) {
       throw errorOfCommand(error, command, settings)
     }
+  }
+
+  #consumeLocally({ key }: OperationCall, request: TokenRequest): LimitResult {
+    const { localLimits, target } = this.#context
+    const state = localLimits.get(target.cache, key)
+    const bucket = state !== undefined && 'debt' in state ? state : undefined
+    const { changed, ...numbers } = takeTokens(request, bucket, localLimits.now())
+    if (changed !== undefined) localLimits.set(target.cache, key, changed)
+    return { allowed: numbers.retryAfterMs === 0, limit: request.limit, ...numbers, reason: 'unreachable' }
   }
 
   #keyOf(id: string): string {

@@ -272,7 +272,7 @@ const limiters: Record<string, (cache: Cache) => (at: number) => Promise<boolean
     }
   },
   '@fastify/rate-limit'(cache) {
-    const store = new (fastifyRateLimitStore(cache))({ continueExceeding: true })
+    const store = new (fastifyRateLimitStore(cache, { prefix: 'rate-limit:' }))({ continueExceeding: true })
     const count = promisify((done: Parameters<typeof store.incr>[1]) => store.incr('ada', done, windowMs, 100))
     return async () => ((await count())?.current ?? 0) <= 100
   },
@@ -296,7 +296,7 @@ const limiters: Record<string, (cache: Cache) => (at: number) => Promise<boolean
 }
 
 for (const [name, create] of Object.entries(limiters)) {
-  test(`with failOpen, a flood is denied while the node answers, and allowed in an outage (${name})`, async (t) => {
+  test(`with failOpen, a flood is denied while the node answers, and gets its limit again in an outage (${name})`, async (t) => {
     const run = await withShortBatches({ failOpen: true })
     const request = create(run.client)
     // The touches keep the limiter's calls from sharing round trips.
@@ -309,7 +309,11 @@ for (const [name, create] of Object.entries(limiters)) {
     checkNotBlamed(t, run)
     run.node.pausedUntilMs = run.time.nowMs + 60_000
     const outage = await run.time.until(offer(run, 600, 5, request))
-    t.equal(outage.filter(({ value }) => value).length, 600)
+    const taken = outage.map(({ value }, at) => (value ? (name === 'limiter' ? 1 + (at % 3) : 1) : 0))
+    t.equal(
+      taken.reduce((sum: number, cost) => sum + cost, 0),
+      100,
+    )
   })
 }
 

@@ -269,6 +269,7 @@ await use(
     'Symbol(ringhold.asOneCall)',
     'Symbol(ringhold.codecOfCache)',
     'Symbol(ringhold.invalidateLater)',
+    'Symbol(ringhold.localLimitsOf)',
     'Symbol(ringhold.onLateDelete)',
     'Symbol(ringhold.readIfChanged)',
   ],
