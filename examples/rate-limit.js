@@ -6,7 +6,7 @@ import express from 'express'
 import { rateLimit } from 'express-rate-limit'
 
 const client = await Ringhold.connect({ nodes: process.env.NODES ?? 'http://127.0.0.1:7001' })
-// With `failOpen`, all requests are allowed while the fleet is unreachable.
+// With `failOpen`, each process applies the limit on its own while the fleet is unreachable.
 const limits = client.cache('limits', { failOpen: true })
 await limits.clear()
 

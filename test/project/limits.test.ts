@@ -92,7 +92,7 @@ const sources = readdirSync(new URL(nodeSources, root), { recursive: true, encod
   .filter((file) => file.endsWith('.ts') && !file.startsWith('testing/'))
   .map((file) => nodeSources + file)
 const constants = new Map(
-  [...sources, 'sdk/src/protocol/limits.ts'].flatMap((path) =>
+  [...sources, 'sdk/src/protocol/limits.ts', 'sdk/src/collections/local-limits.ts'].flatMap((path) =>
     [...constantsIn(read(path))].map(([name, value]) => [idOf(path, name), value] as const),
   ),
 )
