@@ -12,7 +12,6 @@ export interface ProbeReport {
   collected?: Collected
 }
 
-export const probeUrl = new URL('./probe.ts', import.meta.url).href
 /** A signal that the node itself does not use. */
 export const collectSignal = 'SIGWINCH'
 /** Marks a report at its end, because the kept part of a node's stderr may begin in the middle of a line. */

@@ -21,7 +21,8 @@ import { Findings } from './findings.ts'
 import { type Collected, type GrowthOptions, type Peaks, steadyPeriodOf, youngestIndex } from './memory.ts'
 import { nodeSizeOf, type SizeOptions } from './node-sizes.ts'
 import { Pacer } from './pacer.ts'
-import { collect, lastReportIn, probeUrl, withoutReports } from './probe-reports.ts'
+import { probeUrl } from './probe-bundle.ts'
+import { collect, lastReportIn, withoutReports } from './probe-reports.ts'
 import { coresOf, Resources } from './resources.ts'
 import { type Relief, Restarts } from './restarts.ts'
 import { valueBytesMax } from './values.ts'
@@ -118,7 +119,7 @@ export class SoakRun {
       RINGHOLD_MEMORY: String(nodeSizeOf(options, index).bytes),
       RINGHOLD_WEIGHT: String(nodeSizeOf(options, index).weight),
     })
-    const fleet = await Fleet.start({ size: nodeCount, spare: 0, envOf, preload: [probeUrl] })
+    const fleet = await Fleet.start({ size: nodeCount, spare: 0, envOf, preload: [await probeUrl()] })
     const run = new SoakRun(options, fleet, new Restarts(fleet, respPorts), log)
     try {
       await Promise.race([run.#play(), run.#watch(interruption)])
