@@ -16,7 +16,7 @@ function chaos(env: NodeJS.ProcessEnv, ...words: string[]) {
 test('every scenario is listed once', async (t) => {
   const defined: string[] = []
   for (const file of readdirSync(new URL('../../chaos/scenarios', import.meta.url))) {
-    const exported: Partial<Scenario>[] = Object.values(await import(`#chaos/scenarios/${file.replace(/ts$/, 'js')}`))
+    const exported: Partial<Scenario>[] = Object.values(await import(`#chaos/scenarios/${file}`))
     for (const { name, play } of exported) if (name !== undefined && play !== undefined) defined.push(name)
   }
   t.ok(defined.includes('overload'), 'the scenarios are found')

@@ -24,7 +24,7 @@ function findingsIn(evidence: Evidence, { isStrict = true } = {}): string[] {
   return findings.filter(({ code }) => /access/.test(code)).map(({ level, code, text }) => `${level} ${code}: ${text}`)
 }
 
-function fleetOf(a: AccessStats, b: AccessStats, c: AccessStats | undefined): Evidence {
+function fleetOf(a: AccessStats, b: AccessStats, c: AccessStats): Evidence {
   const nodes = Object.entries({ a, b, c })
   const members = nodes.map(([name]) => {
     const [url, view] = [`http://${name}.test`, topologyOf(name, { a: 'alive', b: 'alive', c: 'alive' })]
@@ -59,10 +59,6 @@ test('a difference names every node, also in a large fleet', async (t) => {
     [...'abcdefghij'].map((name) => [name, statsWith({ access: { ...guarded, hasTls: name < 'f' } })]),
   )
   t.match(accessFindings(stats), [{ text: 'is set on a, b, c, d, e, but not on f, g, h, i, j' }])
-})
-
-test('a node of the previous version is left out', async (t) => {
-  t.strictSame(findingsIn(fleetOf(guarded, guarded, undefined)), [])
 })
 
 test('without the admin permission, --strict says that it has not compared the files', async (t) => {
