@@ -17,7 +17,6 @@ import { Manifests } from './manifests.ts'
 import { localImage, name, Release } from './release.ts'
 
 const [undo] = commandsOf('kubernetes.md', 'Undo a stopped rollout')
-const [admitEveryClient] = commandsOf('../deploy/kubernetes/README.md', 'Upgrade')
 /** The failing `helm test` lasts well beyond the default join timeout. */
 const testSeconds = (4 * configOf({}).joinTimeoutMs) / 1_000
 /** The SDK's default for `timeoutMs`. */
@@ -77,6 +76,7 @@ test('an open fleet from the plain manifests upgrades and rolls back, and its cl
   t.teardown(() => fleet.remove())
   await fleet.create()
   await space.run('create', 'secret', 'generic', 'ringhold', `--from-literal=secret=${randomUUID()}`)
+  await space.run('create', 'secret', 'generic', 'ringhold-tokens', '--from-literal=tokens=anonymous admin')
   await shell.run(`cp -r '${previous}' previous && touch operator-token`)
   await shell.run(`echo 'images: [{ name: ringhold-node, newTag: previous }]' >> previous/kustomization.yaml`)
   const apply = async (folder: string) => {
@@ -89,7 +89,6 @@ test('an open fleet from the plain manifests upgrades and rolls back, and its cl
 
   const options = { nodes: 'http://ringhold:7001', timeoutMs: Math.round(stretched(defaultTimeoutMs)) }
   const { calls, slowestMs, pauseMs, ...bad } = await underLoad(space, options, async () => {
-    await shell.run(admitEveryClient)
     t.strictSame(await apply('deploy/kubernetes'), Array(3).fill('ringhold-node'))
     t.strictSame(await apply('previous'), Array(3).fill('ringhold-node:previous'))
   })
