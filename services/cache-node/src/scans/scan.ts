@@ -45,7 +45,7 @@ export interface ScanRequest {
   readonly isClearing?: boolean
   /** Whether to also return stale values and cached misses, which a backup saves. */
   readonly includesStale?: boolean
-  /** Whether only the number of keys is wanted. The page still lists the keys of the nodes that cannot count them. */
+  /** Whether only the number of keys is wanted. */
   readonly isCounting?: boolean
 }
 
