@@ -1,6 +1,6 @@
 /** Sends one request to every node of a fleet, and records which nodes gave no answer and why. */
 import { RingholdError } from '@ringhold/sdk/internal/protocol'
-import { failureReasonOf, type RequestOptions } from '../fleet/node-api.ts'
+import { failureReasonOf, type RequestOptions, timedOutReason } from '../fleet/node-api.ts'
 import { type Seed, type Survey, type SurveyedMember, surveyFleet } from '../fleet/survey.ts'
 import { isMisdirected, type Target } from '../fleet/target.ts'
 
@@ -46,7 +46,9 @@ export async function askMembers<Answer>(
 ): Promise<FleetAnswers<Answer>> {
   let refusal: unknown
   const askMember = async (member: SurveyedMember): Promise<NodeAnswer<Answer> | MissingNode> => {
-    const { name: node, view, silence = 'unreachable' } = member
+    const { name: node, view, status, silence = 'unreachable' } = member
+    if (status === 'dead' && silence === timedOutReason)
+      return { node, cause: 'unreachable', detail: 'the fleet has declared it dead' }
     if (view === undefined) return { node, cause: 'unreachable', detail: silence }
     try {
       return { node, answer: await ask(member.target) }
