@@ -41,14 +41,15 @@ test('evictions and rebalancing each emit one start and one end event, however l
 
 test('invalidations are combined into one event per cache and poll', async (t) => {
   const { events, observer } = observed()
-  for (let at = 0; at < 1_000; at++) observer.invalidated('pages', true)
-  observer.invalidated('users', false)
-  observer.invalidated('users', true)
-  for (let at = 0; at < 1_000; at++) observer.invalidated(`cache-${at}`, false)
+  for (let at = 0; at < 1_000; at++) observer.invalidated('pages', true, 2_048 + at)
+  observer.invalidated('users', true, 1)
+  observer.invalidated('users', false, 4_096)
+  observer.invalidated('users', true, 9_000)
+  for (let at = 0; at < 1_000; at++) observer.invalidated(`cache-${at}`, false, 1)
   observer.poll({ pulledEntries: 0, isPulling: false, evictions: 0 }, 0)
   t.strictSame(events.slice(0, 2), [
-    { type: 'cut', cache: 'pages', tags: 1_000 },
-    { type: 'cut', cache: 'users' },
+    { type: 'cut', cache: 'pages', tags: 1_000, versions: [2_048, 3_047] },
+    { type: 'cut', cache: 'users', versions: [4_096, 4_096] },
   ])
   t.equal(events.length, 32)
 })

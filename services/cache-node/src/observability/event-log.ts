@@ -90,5 +90,11 @@ export type NodeEvent =
   /** The node is fetching entries from other nodes. */
   | ({ readonly type: 'move' } & BurstState)
   | ({ readonly type: 'evictions' } & BurstState)
-  /** An invalidation. `tags` is the number of invalidated tags, and is absent if the whole cache was cleared. */
-  | { readonly type: 'cut'; readonly cache: string; readonly tags?: number }
+  | {
+      readonly type: 'cut'
+      readonly cache: string
+      /** The number of invalidated tags. Absent if the whole cache was cleared. */
+      readonly tags?: number
+      /** The lowest and the highest version of these invalidations. An invalidation has one version on all nodes. */
+      readonly versions: readonly [number, number]
+    }

@@ -9,6 +9,14 @@ export interface ObservedCounters {
   readonly evictions: number
 }
 
+/** The invalidations of one cache since the last poll. */
+interface Invalidations {
+  /** The number of invalidated tags, or 'whole' if the cache was cleared. */
+  tags: number | 'whole'
+  lowest: number
+  highest: number
+}
+
 /** Rebalancing or eviction is reported as finished once it has been idle for this long. */
 const quietMsMin = 5_000
 /** The maximum number of caches whose invalidations are reported per poll. Further caches are omitted. */
@@ -19,8 +27,7 @@ export class Observer {
   readonly #moves: Burst
   readonly #evictions: Burst
   #view: View = new Map()
-  /** For each cache invalidated since the last poll, the number of invalidated tags, or 'whole' if it was cleared. */
-  readonly #invalidations = new Map<string, number | 'whole'>()
+  readonly #invalidations = new Map<string, Invalidations>()
 
   constructor(emit: (event: NodeEvent) => void) {
     this.#emit = emit
@@ -40,15 +47,24 @@ export class Observer {
     }
   }
 
-  invalidated(cache: string, isByTag: boolean): void {
-    const tags = this.#invalidations.get(cache) ?? 0
-    if (tags === 0 && this.#invalidations.size === invalidatedCachesMax) return
-    this.#invalidations.set(cache, isByTag && tags !== 'whole' ? tags + 1 : 'whole')
+  invalidated(cache: string, isByTag: boolean, version: number): void {
+    const known = this.#invalidations.get(cache)
+    if (known === undefined && this.#invalidations.size === invalidatedCachesMax) return
+    if (known === undefined || (!isByTag && known.tags !== 'whole')) {
+      this.#invalidations.set(cache, { tags: isByTag ? 1 : 'whole', lowest: version, highest: version })
+      return
+    }
+    // A clear stands for the tags of its poll, but keeps its own versions.
+    if (known.tags !== 'whole') known.tags++
+    else if (isByTag) return
+    known.lowest = Math.min(known.lowest, version)
+    known.highest = Math.max(known.highest, version)
   }
 
   poll({ pulledEntries, isPulling, evictions }: ObservedCounters, now: number): void {
-    for (const [cache, tags] of this.#invalidations)
-      this.#emit({ type: 'cut', cache, ...(tags !== 'whole' && { tags }) })
+    for (const [cache, { tags, lowest, highest }] of this.#invalidations) {
+      this.#emit({ type: 'cut', cache, ...(tags !== 'whole' && { tags }), versions: [lowest, highest] })
+    }
     this.#invalidations.clear()
     this.#moves.poll(pulledEntries, isPulling, now)
     this.#evictions.poll(evictions, false, now)

@@ -201,7 +201,7 @@ export type ReplicationEffect =
   /** Let this joining node enter the ring, because its fill has ended. */
   | { readonly type: 'filled' }
   /** Report that a whole cache, or all entries with a tag, were invalidated. */
-  | { readonly type: 'invalidated'; readonly cache: string; readonly isOfTag: boolean }
+  | { readonly type: 'invalidated'; readonly cache: string; readonly isOfTag: boolean; readonly version: Version }
   | {
       readonly type: 'log'
       readonly level: 'debug' | 'info' | 'warn' | 'error'

@@ -98,6 +98,11 @@ export class HybridClock {
   }
 }
 
+/** Returns the Unix time in milliseconds at which a version was issued, or a later one if the clock has run ahead. */
+export function wallMsOf(version: Version): number {
+  return versionEpochMs + Math.floor(version / versionsPerMs)
+}
+
 /** Returns the lowest version for a wall-clock time, or 0 for times before 2020. */
 function versionAt(wallMs: number): Version {
   return Math.min(versionMax, Math.max(0, Math.floor(wallMs) - versionEpochMs) * versionsPerMs)

@@ -254,7 +254,7 @@ export class Invalidator {
       if (tag === undefined) clearedCaches.add(cache)
       else if (tagsByCache.has(cache)) tagsByCache.get(cache)?.push(tag)
       else tagsByCache.set(cache, [tag])
-      if (!isFirstPhase) effects.push({ type: 'invalidated', cache, isOfTag: tag !== undefined })
+      if (!isFirstPhase) effects.push({ type: 'invalidated', cache, isOfTag: tag !== undefined, version })
     }
     for (const cache of clearedCaches) this.#options.watches.cleared(cache)
     for (const [cache, tags] of tagsByCache) this.#options.watches.cleared(cache, tags)
