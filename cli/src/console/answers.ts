@@ -45,6 +45,7 @@ export const answers: { readonly [Q in Question]: Gather<Q> } = {
     const misses = await gatherMisses(seeds, options, query.get('cache') || undefined)
     const notes = missingNotes(misses.missing)
     if (misses.truncated) notes.push('There are so many caches that some are missing or undercounted.')
+    if (misses.restricted) notes.push('The answer covers only the caches that the access token may read.')
     return { ...misses, notes }
   },
   async memory(seeds, options, query) {

@@ -17,6 +17,8 @@ export interface NodeMisses {
   readonly windowMs: number
   readonly caches: readonly NodeCacheMisses[]
   readonly truncated: boolean
+  /** Nodes of the previous version do not send it. */
+  readonly restricted?: boolean
 }
 
 interface NodeCacheMisses {
@@ -52,6 +54,8 @@ export interface FleetMisses {
   readonly caches: readonly CacheMisses[]
   /** Whether there are so many caches that some are missing or undercounted. */
   readonly truncated: boolean
+  /** Whether the access token may read only some of the requested caches. */
+  readonly restricted: boolean
   readonly missing: readonly MissingNode[]
 }
 
@@ -104,6 +108,7 @@ export function mergeMisses({ fleet, answers, missing }: FleetAnswers<NodeMisses
     windowMs: Math.max(0, ...answers.map(({ answer }) => answer.windowMs)),
     caches: caches.slice(0, explainedCachesMax),
     truncated: truncated || caches.length > explainedCachesMax,
+    restricted: answers.some(({ answer }) => answer.restricted),
     missing,
   }
 }

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import type { Authorizer } from './authorizer.ts'
-import { allowed } from './principal.ts'
+import { allowed, type Principal } from './principal.ts'
 
 export interface ListableCaches {
   readonly includes: (cache: string) => boolean
@@ -20,10 +20,14 @@ export function listableCaches(
   const principal = authorizer.principalOf(request)
   const includes = (name: string): boolean =>
     name === (cache ?? name) && allowed(principal, { type: 'keys', cache: name })
-  // No cache can be named `*`, so that name has the permission of all caches that the principal does not list.
-  const requested = cache === undefined ? ['*', ...principal.caches.keys()] : [cache]
+  const requested = cache === undefined ? allCachesOf(principal) : [cache]
   authorizer.check(principal, { type: 'keys', cache: requested.find(includes) ?? cache ?? 'default' })
   return { includes, isRestricted: !requested.every(includes) }
+}
+
+/** Returns names whose permissions stand for those of all caches. No cache is named `*`, so it stands for the unlisted ones. */
+export function allCachesOf({ caches }: Principal): string[] {
+  return ['*', ...caches.keys()]
 }
 
 export interface CompleteListing {
