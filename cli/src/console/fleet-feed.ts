@@ -130,6 +130,11 @@ export class FleetFeed {
     return this.#follower.targets(this.#seeds())
   }
 
+  /** The latest snapshot. Undefined while the fleet does not respond. */
+  get picture(): FleetSnapshot | undefined {
+    return this.#last.picture
+  }
+
   /** The access token that the console sends to the nodes. */
   get token(): string | undefined {
     return this.#token

@@ -7,7 +7,7 @@ import { hash32, type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Authorizer } from './auth/authorizer.ts'
 import type { Principal } from './auth/principal.ts'
 import { leadsTo } from './config/addresses.ts'
-import type { Caches } from './config/caches.ts'
+import { type Caches, groupsByHashTag } from './config/caches.ts'
 import type { NodeConfig } from './config/config.ts'
 import { bootId } from './config/machine.ts'
 import { requiresCertificates } from './config/protected-mode.ts'
@@ -15,6 +15,7 @@ import type { Explanation } from './http/admin/explain-route.ts'
 import type { ProcessMetrics } from './http/admin/metrics-route.ts'
 import { listedMax, type NodeStats } from './http/admin/stats-route.ts'
 import type { OwnCopy } from './http/keys/read.ts'
+import { locationOf } from './key-location.ts'
 import type { WriteOffs } from './membership/write-offs.ts'
 import type { Accounts } from './memory/accounts.ts'
 import type { FleetIdentity } from './net/fleet-check.ts'
@@ -294,24 +295,28 @@ export function largeCollectionsOf(
 
 /** Returns a key's hash, ring token and owners. */
 export function explanationOf(node: FleetSource, cache: string, key: string): Explanation {
-  const { ring, view, config } = node
+  const { ring, config } = node
+  // A reload of the caches file cannot change this setting.
+  const { group } = locationOf(cache, key, groupsByHashTag(config.caches, cache))
+  const place = placeOf(node, key)
+  return {
+    cache,
+    ...place,
+    ...(group !== undefined && { group: placeOf(node, group) }),
+    answeredBy: config.name,
+    isCoordinator: place.coordinator === config.name,
+    ring: ring.checksum,
+  }
+}
+
+function placeOf({ ring, view }: FleetSource, key: string): NonNullable<Explanation['group']> {
   const token = ring.token(key)
   const coordinator = ring.coordinator(token)
   const owners = ring.owners(token).map((name) => {
     const member = view.get(name)
     return { name, url: member?.urls.client ?? '', status: member?.status ?? 'dead' }
   })
-  return {
-    cache,
-    key,
-    hash: hash32(key, ring.seed),
-    token,
-    owners,
-    ...(coordinator !== undefined && { coordinator }),
-    answeredBy: config.name,
-    isCoordinator: coordinator === config.name,
-    ring: ring.checksum,
-  }
+  return { key, hash: hash32(key, ring.seed), token, owners, ...(coordinator !== undefined && { coordinator }) }
 }
 
 /** Returns this node's local copy of a key, even if the node is not an owner. The read does not affect eviction. */

@@ -95,6 +95,22 @@ test('commands work against a running fleet', async (t) => {
     )
   })
 
+  t.test('owner and explain name the group of a key with a hash tag, if its cache groups', async (t) => {
+    const explain = async (cache, key) =>
+      (await fetch(`${fleet.node('node-2').url}/v1/explain/${cache}/${encodeURIComponent(key)}`)).json()
+    const placeOf = ({ key, token, owners }) => [key, token, owners.map(({ name }) => name)]
+    const [plain, group] = [await explain('default', '{ada}:hits'), await explain('db16', '{ringhold:group}ada')]
+    t.strictSame([plain.group, group.group], [undefined, undefined])
+    const owner = ['owner', '{ada}:hits', '--cache', 'db16']
+    for (const answer of [await explain('db16', '{ada}:hits'), await fleet.json(owner)])
+      t.strictSame([answer, answer.group].map(placeOf), [plain, group].map(placeOf))
+    t.match((await fleet.call(owner)).stdout, /For Redis clients, in the group \{ringhold:group\}ada: hash/)
+    t.equal((await fleet.json(['owner', '{ada}:hits'])).group, undefined)
+    const long = await fleet.json(['owner', 'x'.repeat(600)])
+    t.match(long.key, /^x{447}#[0-9a-f]{64}$/)
+    t.strictSame(placeOf(long), placeOf(await explain('default', long.key)))
+  })
+
   t.test('set, get and del preserve every byte of keys and values', async (t) => {
     const keys = ['plain', '.', '..', 'a/b%2F', 'tab\tnew\nline', '\u{1f511} key', '-dash']
     for (const key of keys) {

@@ -71,10 +71,10 @@ test('a key is located at the entry in which a node stores it', async (t) => {
   const redis = new RedisClient(t, node.respPort)
   for (const name of ['plain', '{}empty', 'a{tag}b', 'é'.repeat(300), `{${'t'.repeat(600)}}`]) {
     await redis.all('SELECT 16', 'FLUSHDB', ['SET', Buffer.from(name).toString('latin1'), '1'])
-    const { key, group = key, alwaysGroups } = await locateKey('db16', name)
-    t.strictSame([(await client.keys().next()).value, alwaysGroups], [group, true], name.slice(0, 9))
+    const { key, group = key, groups } = await locateKey('db16', name)
+    t.strictSame([(await client.keys().next()).value, groups], [group, true], name.slice(0, 9))
   }
-  t.strictSame(await locateKey('db15', 'bin\uf7ff'), { key: 'bin\uf7ff', alwaysGroups: false })
+  t.strictSame(await locateKey('db15', 'bin\uf7ff'), { key: 'bin\uf7ff', groups: undefined })
 })
 
 test('saving an entry changes only the edited fields', async (t) => {

@@ -4,6 +4,7 @@
  */
 import { listText, plural } from '../../output/format.ts'
 import type { ListedEntry } from '../entries.ts'
+import type { LocatedKey } from '../key-location.ts'
 import type { KeyQuery, KeySearch } from '../key-search.ts'
 import { actionButton, failWith, guarded } from './actions.ts'
 import { el, field, type ViewPart } from './elements.ts'
@@ -11,7 +12,6 @@ import { EntryForm } from './entry-form.ts'
 import { keyButton, keysFragmentOf, visibleText, wantedIn } from './key-links.ts'
 import { type KeyRow, keyTable } from './key-table.ts'
 import type { Live } from './live.ts'
-import type { LocatedKey } from './locate.ts'
 import { SelectedKeys } from './selected-keys.ts'
 import { StatusLine } from './status-line.ts'
 

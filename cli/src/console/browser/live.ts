@@ -7,6 +7,7 @@ import type { Feed } from '../console-server.ts'
 import type { Sample } from '../fleet-feed.ts'
 import type { LocalNode, Loss } from '../fleet-loss.ts'
 import type { FleetSnapshot } from '../fleet-snapshot.ts'
+import type { LocatedKey } from '../key-location.ts'
 import { Colours } from './colours.ts'
 import { ringInputOf } from './sums.ts'
 
@@ -83,6 +84,11 @@ export class Live {
     if (key === 'outdated' && this.key === 'valid') this.samples = []
     this.key = key
     for (const { name } of feed.picture?.nodes ?? []) this.colours.place(name)
+  }
+
+  /** Returns the stored forms of a key, and whether its cache groups by hash tag. Rejects for an invalid cache name. */
+  locate(cache: string, key: string, signal?: AbortSignal): Promise<LocatedKey> {
+    return this.ask('POST', '/entries/locate', { cache, key }, signal)
   }
 
   /** Sends an API request through the console server and returns the parsed response. Rejects with a sentence. */

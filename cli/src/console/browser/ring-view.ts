@@ -2,10 +2,10 @@
 import { hash32, moves, type Ring, tokenCount } from '@ringhold/sdk/ring'
 import { countText, percentText, plural } from '../../output/format.ts'
 import type { FleetSnapshot } from '../fleet-snapshot.ts'
+import type { LocatedKey } from '../key-location.ts'
 import { type Component, el, field, setText } from './elements.ts'
 import { visibleText } from './key-links.ts'
 import type { Live } from './live.ts'
-import { type LocatedKey, locate } from './locate.ts'
 import { chip, nodeName } from './node-name.ts'
 import { RingCanvas } from './ring-canvas.ts'
 import { StatusLine } from './status-line.ts'
@@ -28,11 +28,13 @@ export function ringView(live: Live): Component<FleetSnapshot> {
   const input = el('input', { id: 'ring-key', placeholder: 'user:42', ...typed })
   const status = new StatusLine()
   const way = el('ol', { class: 'way' })
+  const outsideWay = el('ol', { class: 'way-outside' })
+  const groupTitle = el('h3', { hidden: '' }, 'For Redis clients')
+  const outside = el('div', { hidden: '' }, el('h3', {}, 'For the SDK, HTTP and the CLI'), outsideWay)
   const lastChange = el('p', { class: 'quiet' })
   const legend = el('ul', { 'aria-label': 'Legend of the ring' })
   let ring: Ring | undefined
-  /** The stored key of the entry that holds the entered key, and the reason if the two differ. */
-  let entry: ReturnType<typeof entryOf> | undefined
+  let location: LocatedKey | undefined
   let focused: string | undefined
   let silent: ReadonlySet<string> = new Set()
 
@@ -58,10 +60,10 @@ export function ringView(live: Live): Component<FleetSnapshot> {
     status.run('', async (signal) => {
       const typedKey = input.value
       try {
-        entry = entryOf(typedKey, await locate(live, cache.value, typedKey, signal))
-        return entry.reason
+        location = await live.locate(cache.value, typedKey, signal)
+        return reasonOf(typedKey, location)
       } catch (error) {
-        if (!signal.aborted) entry = undefined
+        if (!signal.aborted) location = undefined
         throw error
       } finally {
         show()
@@ -69,11 +71,15 @@ export function ringView(live: Live): Component<FleetSnapshot> {
     })
   const show = () => {
     if (!ring) return
-    const key = entry?.key ?? ''
-    const token = key === '' || ring.members.length === 0 ? undefined : ring.token(key)
+    const { key = '', group, groups } = (ring.members.length > 0 && location) || {}
+    const shownGroup = groups ? group : undefined
+    const token = key === '' ? undefined : ring.token(shownGroup ?? key)
     picture.emphasise({ node: focused, token, silent })
     setText(middle, token === undefined ? `${countText(tokenCount)} ring tokens` : `ring token ${countText(token)}`)
-    way.replaceChildren(...(token === undefined ? [] : routeStepsOf(live, ring, key)))
+    const steps = key === '' ? [] : routeStepsOf(live, ring, key, 'key')
+    groupTitle.hidden = outside.hidden = shownGroup === undefined
+    way.replaceChildren(...(shownGroup === undefined ? steps : routeStepsOf(live, ring, shownGroup, 'group')))
+    outsideWay.replaceChildren(...(shownGroup === undefined ? [] : steps))
   }
 
   return {
@@ -92,7 +98,9 @@ export function ringView(live: Live): Component<FleetSnapshot> {
         el('h2', {}, 'Locate a key'),
         el('div', { class: 'row' }, field('Cache', cache), field('Key', input)),
         status.element,
+        groupTitle,
         way,
+        outside,
         el('h2', {}, 'Ring token ownership'),
         shares.element,
         lastChange,
@@ -118,32 +126,34 @@ export function ringView(live: Live): Component<FleetSnapshot> {
   }
 }
 
-/** Returns the stored key that decides where a key is held, and a sentence if that is not obvious. */
-function entryOf(typed: string, { key, group, groups }: LocatedKey): { key: string; reason: string } {
-  if (group !== undefined && groups) {
-    const reason = `Redis clients store this key in the group ${visibleText(group)}, which is shown here. The SDK and HTTP would store it outside the group.`
-    return { key: group, reason }
-  }
+/** Returns the sentences that explain why a key is not stored under the name that was typed. */
+function reasonOf(typed: string, { key, group, groups }: LocatedKey): string {
   const reasons = [
     key === typed
       ? []
       : `This key is too long, so it is stored as its start and a hash: …${visibleText(key.slice(-80))}.`,
-    group === undefined || groups === false
+    group === undefined
       ? []
-      : `This page cannot see whether the cache groups by hash tag. If it does, enter ${visibleText(group)} instead.`,
+      : groups
+        ? `This name stands for two separate keys. Redis clients store theirs in the group ${visibleText(group)}, which the dot marks.`
+        : `This page cannot see whether the cache groups by hash tag. If it does, Redis clients store this key in ${visibleText(group)}.`,
   ]
-  return { key, reason: reasons.flat().join(' ') }
+  return reasons.flat().join(' ')
 }
 
 /** Returns list items that explain, step by step, how a request for the key is routed. */
-function routeStepsOf(live: Live, ring: Ring, key: string): Node[] {
+function routeStepsOf(live: Live, ring: Ring, key: string, noun: 'key' | 'group'): Node[] {
   const token = ring.token(key)
   const [coordinator = '', ...replicas] = ring.owners(token)
   const hash = hash32(key, ring.seed).toString(16).padStart(8, '0')
   const step = (...children: (Node | string)[]) => el('li', {}, ...children)
   const steps = [
-    step('The key hashes to ', el('code', {}, hash), `, which maps to ring token ${countText(token)}.`),
-    step('The SDK sends requests directly to the coordinator, ', chip(live, coordinator), '.'),
+    step(`The ${noun} hashes to `, el('code', {}, hash), `, which maps to ring token ${countText(token)}.`),
+    step(
+      noun === 'key' ? 'The SDK sends requests directly to the coordinator, ' : 'Its coordinator is ',
+      chip(live, coordinator),
+      '.',
+    ),
     step('Any other node forwards the request to ', chip(live, coordinator), ' in one hop.'),
   ]
   if (replicas.length === 0) return steps

@@ -1,10 +1,10 @@
 /** The keys that a search selects in a cache: how they are listed, counted and deleted. */
 import { countText, plural } from '../../output/format.ts'
+import type { LocatedKey } from '../key-location.ts'
 import { type KeyPage, type KeyQuery, KeySearch } from '../key-search.ts'
 import { failWith } from './actions.ts'
 import { visibleText } from './key-links.ts'
 import { cachePath, type Live } from './live.ts'
-import { type LocatedKey, locate } from './locate.ts'
 
 const keysPerCount = 10_000
 const keysPerDelete = 500
@@ -25,7 +25,7 @@ export class SelectedKeys {
   /** Starts a search. A prefix that is too long for a key stands for the shortened form of that key. */
   async search(signal?: AbortSignal): Promise<{ search: KeySearch; location: LocatedKey }> {
     const { by, text } = this.query
-    const location = await locate(this.#live, this.cache, text, signal)
+    const location = await this.#live.locate(this.cache, text, signal)
     return { search: new KeySearch({ by, text: by === 'prefix' ? location.key : text }), location }
   }
 

@@ -8,13 +8,23 @@ import { NoQuery } from '../schema.ts'
 /** The body of GET /v1/explain: a key's ring token and owners, according to the node that replies. */
 export type Explanation = Static<typeof Explanation>
 
-const Explanation = Type.Object({
-  cache: Type.String(),
+const place = {
   key: Type.String(),
   hash: Type.Integer({ description: 'The 32-bit hash of the key.' }),
   token: Type.Integer(),
   owners: Type.Array(Type.Object({ name: Type.String(), url: Type.String(), status: Type.String() })),
   coordinator: Type.Optional(Type.String({ description: 'The first owner. Absent if the ring has no members.' })),
+}
+
+const Explanation = Type.Object({
+  cache: Type.String(),
+  ...place,
+  group: Type.Optional(
+    Type.Object(place, {
+      description:
+        'The group in which Redis clients store the key, if it has a hash tag and the cache groups. The other fields describe the key that HTTP and the SDK use.',
+    }),
+  ),
   answeredBy: Type.String(),
   isCoordinator: Type.Boolean(),
   ring: Type.String({ description: 'Checksum of the ring.' }),
