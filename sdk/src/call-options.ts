@@ -3,7 +3,7 @@
  * undefined counts as not given.
  */
 import { type Codec, checkCodec } from './codecs/codec.ts'
-import { badOption } from './protocol/bad-option.ts'
+import { badOption, shown } from './protocol/bad-option.ts'
 import { checkTtlMs } from './protocol/index.ts'
 
 /**
@@ -276,7 +276,7 @@ export function loadDefaultsOf(options: LoadDefaults, defaults = builtInLoadDefa
 export function checkTimeoutMs(timeoutMs: unknown, name = 'timeoutMs'): asserts timeoutMs is number {
   if (typeof timeoutMs !== 'number' || !(timeoutMs > 0 && timeoutMs <= timeoutMsMax)) {
     throw badOption(
-      `\`${name}\` must be a positive number of milliseconds, at most ${timeoutMsMax}, not ${String(timeoutMs)}`,
+      `\`${name}\` must be a positive number of milliseconds, at most ${timeoutMsMax}, not ${shown(timeoutMs)}`,
     )
   }
 }

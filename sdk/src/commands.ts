@@ -7,7 +7,7 @@ import type { CallOptions } from './call-options.ts'
 import { type Codec, encode } from './codecs/codec.ts'
 import type { ValueWarner } from './codecs/members.ts'
 import { fromApplication } from './protocol/application-errors.ts'
-import { badOption } from './protocol/bad-option.ts'
+import { badOption, shown } from './protocol/bad-option.ts'
 import {
   type Ack,
   type Condition,
@@ -236,7 +236,7 @@ export function importCommand(
     throw badOption('the entry must have a `value` of bytes, as `exportEntry` returns')
   const { value, contentType, expiresAt, tags } = entry
   if (expiresAt !== undefined && !Number.isSafeInteger(expiresAt))
-    throw badOption(`\`expiresAt\` must be an integer number of milliseconds since 1970, not ${String(expiresAt)}`)
+    throw badOption(`\`expiresAt\` must be an integer number of milliseconds since 1970, not ${shown(expiresAt)}`)
   const ttlMs = expiresAt === undefined ? undefined : expiresAt - Date.now()
   if (ttlMs !== undefined && ttlMs <= 0) return undefined
   const { cache, limits } = target
@@ -298,6 +298,7 @@ export function touchCommand<Type extends TouchCommand['type']>(
 ): WithMinCopies<TouchCommand> & { readonly type: Type } {
   const { cache, limits } = target
   const { ttlMs = target.ttlMs } = options
+  if (type === 'get-and-touch') checkAnswered('getAndTouch', options)
   if (ttlMs === undefined) {
     throw new RingholdError('RINGHOLD_BAD_OPTION', {
       detail: 'a touch needs `ttlMs`, on the call or on the cache handle',
@@ -326,6 +327,7 @@ function copiesCheckOf(options: TakeOptions): { minCopies: number | undefined; r
 }
 
 export function takeCommand({ cache, limits }: Target, key: unknown, options: TakeOptions): WithMinCopies<TakeCommand> {
+  checkAnswered('take', options)
   return {
     type: 'take',
     cache,
@@ -363,6 +365,11 @@ export function listOf<T>(items: Iterable<T>, what: string): T[] {
   }
 }
 
+/** Throws RINGHOLD_BAD_OPTION if a call that returns a value would not wait for it. */
+function checkAnswered(method: string, { ack }: WriteOptions): void {
+  if (ack === 'none') throw badOption(`\`${method}\` cannot return a value with \`ack: 'none'\`; use 'one' or 'all'`)
+}
+
 function ackOf({ ack }: WriteOptions): 'one' | 'none' | undefined {
   if (ack === undefined || ack === 'all') return undefined
   if (ack === 'one' || ack === 'none') return ack
@@ -373,7 +380,7 @@ function ackOf({ ack }: WriteOptions): 'one' | 'none' | undefined {
 function integerOf(value: unknown, what: string): bigint {
   const number = typeof value === 'bigint' ? value : Number.isSafeInteger(value) ? BigInt(value as number) : undefined
   if (number !== undefined && BigInt.asIntN(64, number) === number) return number
-  throw badOption(`${what} must be a signed 64-bit integer (use a BigInt above 2^53), not ${String(value)}`)
+  throw badOption(`${what} must be a signed 64-bit integer (use a BigInt above 2^53), not ${shown(value)}`)
 }
 
 export function minCopiesOf({ minCopies, ack }: DeleteOptions): number | undefined {

@@ -8,7 +8,7 @@ import { checkFailOpen, timeoutMsMax } from './call-options.ts'
 import { type Codec, checkCodec } from './codecs/codec.ts'
 import type { Routing } from './fleet/fleet.ts'
 import { withoutCredentials } from './protocol/addresses.ts'
-import { badOption } from './protocol/bad-option.ts'
+import { badOption, shown } from './protocol/bad-option.ts'
 import { checkTtlMs, defaultLimits, uncountedOption } from './protocol/index.ts'
 import { type AddressMap, baseUrlOf } from './transport/address.ts'
 import type { TransportName } from './transport/connection.ts'
@@ -310,7 +310,7 @@ function numberOf(options: RingholdOptions, name: NumberName): number {
   const { default: defaultValue, min = 1, max } = numbers[name]
   const value = options[name] === undefined ? defaultValue : options[name]
   if (!Number.isInteger(value) || value < min || value > max) {
-    throw badOption(`\`${name}\` must be an integer from ${min} to ${max}, not ${String(value)}`)
+    throw badOption(`\`${name}\` must be an integer from ${min} to ${max}, not ${shown(value)}`)
   }
   return value
 }

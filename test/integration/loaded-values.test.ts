@@ -153,7 +153,7 @@ test('refresh runs its loader once for a value that can never be stored', async 
   generous.on('error', () => {})
   const large = 'x'.repeat(2 ** 20 + 1)
   const rows: [Ringhold, unknown, LoadOptions, string][] = [
-    [client, /a/, {}, 'RINGHOLD_BAD_VALUE'],
+    [client, new WeakMap(), {}, 'RINGHOLD_BAD_VALUE'],
     [client, 1, { ttlMs: () => Number.NaN }, 'RINGHOLD_BAD_TTL'],
     [client, large, {}, 'RINGHOLD_VALUE_TOO_LARGE'],
     [generous, large, {}, 'RINGHOLD_VALUE_TOO_LARGE'],

@@ -10,18 +10,35 @@
  *       2    Map                  an array of pairs
  *       3    Set                  an array
  *       4    other typed arrays   one byte for the kind (see `typedArrayKinds`), and the elements in little-endian order
+ *
+ * It rejects Temporal objects, URLs and patterns, and cannot decode a value with another extension type.
  */
 import { Buffer } from 'node:buffer'
 import { Decoder, Encoder, ExtData, ExtensionCodec } from '@msgpack/msgpack'
 import { type Codec, msgpackType } from '../codecs/codec.ts'
-import { type Format, serializableOf } from '../codecs/formats.ts'
-import { badValue } from '../codecs/json.ts'
+import { type Format, isObject, serializableOf } from '../codecs/formats.ts'
 import { asBuiltIn } from '../codecs/members.ts'
+import { badValue, kindNameOf, Refusal } from '../codecs/refusals.ts'
 import { kindOf, littleEndianOf, typedArrayKinds, typedArrayOf } from '../codecs/typed-arrays.ts'
+import { TagError } from '../codecs/typed-json.ts'
 
 const extensionCodec = new ExtensionCodec()
 const encoder = new Encoder({ extensionCodec })
-const decoder = new Decoder({ extensionCodec })
+const decoder = new Decoder({ extensionCodec: { tryToEncode: () => null, decode: decodeExtension } })
+/** Reads 64-bit integers as BigInts, and leaves the extension types, which the SDK has written, as they are. */
+const exactDecoder = new Decoder({ useBigInt64: true })
+
+/** Decodes an extension type. The library would return an unknown one as data. */
+function decodeExtension(bytes: Uint8Array, type: number): unknown {
+  let value: unknown
+  try {
+    value = extensionCodec.decode(bytes, type, undefined)
+  } catch (cause) {
+    throw cause instanceof TagError ? cause : new TagError(`the extension type ${type} is malformed`, { cause })
+  }
+  if (value instanceof ExtData) throw new TagError(`the extension type ${type} is unknown to this version of the SDK`)
+  return value
+}
 
 /**
  * Registers a MessagePack extension type, given a type guard and functions that convert to and from the stored form.
@@ -30,12 +47,16 @@ function extend<T>(
   type: number,
   is: (value: unknown) => value is T,
   keep: (value: T) => unknown,
-  read: (kept: never) => T,
+  read: (kept: unknown) => T | false,
 ) {
   extensionCodec.register({
     type,
     encode: (value) => (is(value) ? encoder.encode(keep(value)) : null),
-    decode: (bytes) => read(decoder.decode(bytes) as never),
+    decode(bytes) {
+      const value = read(decoder.decode(bytes))
+      if (value === false) throw new TypeError('its content has another form')
+      return value
+    },
   })
 }
 
@@ -43,19 +64,19 @@ extend(
   1,
   (value) => typeof value === 'bigint',
   String,
-  (digits: string) => BigInt(digits),
+  (digits) => typeof digits === 'string' && /^-?\d+$/.test(digits) && BigInt(digits),
 )
 extend(
   2,
   (value) => value instanceof Map,
   (map) => [...map],
-  (pairs: [unknown, unknown][]) => new Map(pairs),
+  (pairs) => Array.isArray(pairs) && pairs.every((pair) => Array.isArray(pair) && pair.length === 2) && new Map(pairs),
 )
 extend(
   3,
   (value) => value instanceof Set,
   (set) => [...set],
-  (members: unknown[]) => new Set(members),
+  (members) => Array.isArray(members) && new Set(members),
 )
 
 const typedArrayType = 4
@@ -67,6 +88,7 @@ extensionCodec.register({
 })
 
 const format: Format = {
+  name: 'MessagePack',
   keepsViews: true,
   isLenient: false,
   nonFinite: (value) => value,
@@ -81,21 +103,32 @@ const format: Format = {
     const position = Uint8Array.of(typedArrayKinds.indexOf(kind))
     return new ExtData(typedArrayType, Buffer.concat([position, littleEndianOf(value)]))
   },
+  standard(value, name) {
+    const cure = 'store String(value), or use the typedJson codec'
+    throw new Refusal(name, `the msgpack codec has no type for ${kindNameOf(value)}: ${cure}`)
+  },
   map: (pairs) => new Map(pairs),
   set: (members) => new Set(members),
-  object(fields) {
+  object(fields, name) {
     if (!Object.hasOwn(fields, '__proto__')) return fields
-    throw badValue('the msgpack codec cannot read a field named `__proto__` back: rename it, or use a Map')
+    throw new Refusal(name, 'the msgpack codec cannot read a field named `__proto__` back: rename it, or use a Map')
   },
 }
 
 /** A codec for MessagePack. A nested Buffer comes back as a Uint8Array, and undefined in an array as null. */
-export const msgpack: Codec = asBuiltIn<Codec>({
+export const msgpack: Codec = asBuiltIn({
   contentType: msgpackType,
-  encode(value) {
-    const data = serializableOf(value, format)
+  encode(value, events) {
+    const data = serializableOf(value, format, events)
     if (data === null) throw badValue('the msgpack codec would turn the value into null: fix it, or store null')
     return encoder.encode(data)
   },
   decode: (bytes) => decoder.decode(bytes),
+  roundedIn: (bytes) => unsafeIntegersIn(exactDecoder.decode(bytes)),
 })
+
+/** Returns the integers beyond 2^53. Even one that a number holds exactly would be written back as a float. */
+function unsafeIntegersIn(value: unknown): number[] {
+  if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? [] : [Number(value)]
+  return isObject(value) && !ArrayBuffer.isView(value) ? Object.values(value).flatMap(unsafeIntegersIn) : []
+}

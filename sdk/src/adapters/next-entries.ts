@@ -4,7 +4,7 @@
  * An entry is stored in V8's serialization format. Only one that the fleet would refuse is compressed, because that
  * costs CPU time on every write and read.
  */
-import { promisify } from 'node:util'
+import { promisify, types } from 'node:util'
 import { DefaultDeserializer, serialize } from 'node:v8'
 import { brotliCompress, brotliDecompress, constants } from 'node:zlib'
 import type { Cache } from '../cache-type.ts'
@@ -117,7 +117,7 @@ const HookedDeserializer = DefaultDeserializer as new (
 class CopyingDeserializer extends HookedDeserializer {
   override _readHostObject(): unknown {
     const view = super._readHostObject()
-    return view instanceof Uint8Array ? Uint8Array.prototype.slice.call(view) : view
+    return types.isUint8Array(view) ? Uint8Array.prototype.slice.call(view) : view
   }
 }
 

@@ -2,7 +2,9 @@
  * The format of the Socket.IO adapter's messages. Besides Socket.IO's own, which have numbers as types, there are the
  * parts of a large message and the marker of a gap.
  */
+
 import { Buffer } from 'node:buffer'
+import { types } from 'node:util'
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
 import type { ClusterMessage, ClusterResponse } from 'socket.io-adapter'
 import { RingholdError } from '../protocol/index.ts'
@@ -104,7 +106,7 @@ export function pack(message: Envelope): string {
 
 function bytesOf(value: object): Buffer | undefined {
   if (ArrayBuffer.isView(value)) return Buffer.from(value.buffer, value.byteOffset, value.byteLength)
-  return value instanceof ArrayBuffer ? Buffer.from(value) : undefined
+  return types.isAnyArrayBuffer(value) ? Buffer.from(value) : undefined
 }
 
 export function unpack(packed: string): Envelope {

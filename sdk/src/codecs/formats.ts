@@ -1,135 +1,229 @@
-/** Prepares a value for a format that keeps more types than JSON, by the same rules for `toJSON` and lost content. */
+/**
+ * The walk that prepares a value for a built-in format. The first row that fits a member decides:
+ *
+ *       a subclass of Date that writes another text           that text
+ *       a type that has a tag in `typedJson`                  the format converts or refuses it
+ *       a Map or Set whose keys would collide                 refused
+ *       an object with `toJSON`                               that method's result
+ *       an error, a stream, a promise or another built-in     refused
+ *       an instance of another class                          its fields
+ *
+ * A model is an instance of a class below the top of the value. It may lead to a socket or hold a WeakMap beside its
+ * data, so fewer objects are refused inside it, or in the result of its `toJSON`.
+ */
 import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
-import { badValue, isAwaitable, isEmptied, kindNameOf, type Methods, unawaited, unread } from './json.ts'
-import { isPlain, isStream } from './streams.ts'
+import type { ValueWarner } from './members.ts'
+import { badValueOf, hidesContent, isAwaitable, lossOf, type MemberName, Refusal } from './refusals.ts'
+import { type StandardKind, standardKindOf } from './standard-types.ts'
+import { hasMember, isPlain, isStream, type Methods } from './streams.ts'
 import type { TypedArray } from './typed-arrays.ts'
 
-/** The serialization steps that differ between the built-in codecs. */
+/** The steps that differ between the formats. Each of them can throw a `Refusal`. */
 export interface Format {
+  readonly name: string
   /** Whether the format stores every view of bytes as it is, even a DataView or an array that has `toJSON`. */
   readonly keepsViews: boolean
-  /** Whether an object whose content is not in its fields is stored as JSON would store it, instead of rejected. */
+  /** Whether it stores the fields of a thenable with data, and of an error or another opaque object in a model. */
   readonly isLenient: boolean
-  /** Converts NaN or an infinity. */
-  readonly nonFinite: (value: number) => unknown
+  readonly nonFinite: (value: number, name: MemberName) => unknown
   /** Converts undefined in an array, a Map or a Set. */
   readonly undefinedItem: () => unknown
-  readonly bigint: (value: bigint) => unknown
-  readonly date: (value: Date) => unknown
-  readonly typedArray: (value: TypedArray) => unknown
-  /** `map`, `set` and `object` receive contents that have already been converted. */
-  readonly map: (pairs: [unknown, unknown][]) => unknown
-  readonly set: (members: unknown[]) => unknown
-  readonly object: (fields: Record<string, unknown>) => unknown
+  readonly bigint: (value: bigint, name: MemberName) => unknown
+  readonly date: (value: Date, name: MemberName) => unknown
+  readonly typedArray: (value: TypedArray, name: MemberName, walk: Walk) => unknown
+  readonly standard: (value: object, name: MemberName, kind: StandardKind) => unknown
+  /** `map`, `set` and `object` receive contents that have already been converted. Plain JSON has no collections. */
+  readonly map?: (pairs: [unknown, unknown][]) => unknown
+  readonly set?: (members: unknown[]) => unknown
+  readonly object: (fields: Record<string, unknown>, name: MemberName) => unknown
 }
+
+export interface Walk {
+  readonly format: Format
+  readonly events: ValueWarner | undefined
+  /** The warnings apply only if the value is not refused. */
+  readonly warnings: [message: string, kind: string][]
+  /** The objects that contain the current member. */
+  readonly holders: object[]
+  readonly isInModel: boolean
+  /** The place of the current member in a warning: the nearest field. */
+  field?: string | undefined
+  /** If it is set, the members below `partDepth` are left out of the result, and are walked afterwards. */
+  readonly parts: (() => unknown)[] | undefined
+}
+
+const partDepth = 256
 
 /**
- * Returns a copy of a value that a format can serialize. Like JSON.stringify, it calls `toJSON` methods and omits
- * fields that are undefined, functions or symbols. Throws RINGHOLD_BAD_VALUE for an object at any depth whose content
- * is not in its fields, such as a promise, an error or Headers.
+ * Returns a copy of a value that a format can serialize. Like JSON.stringify, it omits fields that are undefined,
+ * functions or symbols. Throws RINGHOLD_BAD_VALUE for a refused member. With `checksOnly`, the value may have any depth
+ * but no cycle, and the copy is incomplete.
  */
-export function serializableOf(value: unknown, format: Format): unknown {
-  if (typeof value === 'object' && value !== null && isStream(value)) throw badValue(unread)
-  const data = convert(value, '', { format, holders: [] })
-  if (data === undefined) throw badValue('the value cannot be serialized, because its `toJSON` returns no data')
-  const isEmpty = typeof data === 'object' && data !== null && isPlain(data) && Object.keys(data).length === 0
-  if (isEmpty && isEmptied(value as object)) throw badValue(contentLoss(value as object))
-  return data
+export function serializableOf(value: unknown, format: Format, events?: ValueWarner, checksOnly = false): unknown {
+  const walk: Walk = { format, events, warnings: [], holders: [], isInModel: false, parts: checksOnly ? [] : undefined }
+  try {
+    const data = convert(value, undefined, walk)
+    for (const part of walk.parts ?? []) part()
+    if (data === undefined) throw new TypeError('its `toJSON` returns no data')
+    if (isObject(data) && isEmptied(value as object, data)) refuse(value as object, undefined, walk)
+    for (const [message, kind] of walk.warnings) events?.warn('RINGHOLD_LIKELY_MISTAKE', message, kind)
+    return data
+  } catch (cause) {
+    throw badValueOf(cause, `the value cannot be serialized as ${format.name}`)
+  }
 }
 
-/** The state of one conversion. `holders` are the objects that contain the current member. */
-interface Walk {
-  readonly format: Format
-  readonly holders: object[]
+/** Returns whether nothing is left of a whole value, which has only private fields or methods. */
+function isEmptied(value: object, data: object): boolean {
+  if (!isPlain(data) || Object.keys(data).length > 0 || typeof (value as Methods).toJSON === 'function') return false
+  const fields = Object.values(value)
+  return fields.length > 0 ? fields.some((field) => field !== undefined) : !isPlain(value)
 }
 
-/** Converts the member `name` of an object or array. Returns undefined for a member that is omitted. */
-function convert(member: unknown, name: string | number, walk: Walk): unknown {
-  return convertForm(jsonFormOf(member, name, walk.format), name, walk)
-}
-
-/** Converts a result of `jsonFormOf`. Like JSON, it does not call the `toJSON` of that result. */
-export function convertForm(value: unknown, name: string | number, walk: Walk): unknown {
+/** Converts a member, whose `form` is the result of `formOf`. Returns undefined for a member that is omitted. */
+function convert(member: unknown, name: MemberName, walk: Walk, form = formOf(member, name, walk.format)): unknown {
   const { format, holders } = walk
-  if (typeof value === 'number') return Number.isFinite(value) ? value : format.nonFinite(value)
-  if (typeof value === 'bigint') return format.bigint(value)
-  if (typeof value === 'function' || typeof value === 'symbol') return undefined
-  if (typeof value !== 'object' || value === null) return value
-  if (holders.includes(value)) throw new TypeError(`\`${name}\` is a circular reference`)
-  holders.push(value)
-  const converted = convertObject(value, name, walk)
+  if (typeof form === 'number') return Number.isFinite(form) ? form : format.nonFinite(form, name)
+  if (typeof form === 'bigint') return format.bigint(form, name)
+  if (!isObject(form)) return typeof form === 'function' || typeof form === 'symbol' ? undefined : form
+  if (holders.includes(form)) throw new TypeError(`\`${name}\` is a circular reference`)
+  if (walk.parts !== undefined && holders.length > partDepth)
+    return walk.parts.push(() => convert(member, name, { ...walk, holders: [] }, form))
+  holders.push(form)
+  const { field } = walk
+  if (typeof name === 'string') walk.field = name
+  const inner = form === member || isPlain(member as object) ? walk : inModel(walk, name)
+  let converted: unknown
+  if (Array.isArray(form)) converted = convertItems(form, inner)
+  else converted = isPlain(form) ? convertFields(form, name, inner) : convertInstance(form, name, inner)
+  walk.field = field
   holders.pop()
   return converted
 }
 
-function convertObject(value: object, name: string | number, walk: Walk): unknown {
-  const { format } = walk
-  if (Array.isArray(value)) return convertItems(value, walk)
-  // Fast path: most objects are literals, and each of the type checks below is a call into Node.js.
-  if (Object.getPrototypeOf(value) === Object.prototype && (format.isLenient || !isAwaitable(value)))
-    return convertFields(value, walk)
-  if (types.isDate(value)) return format.date(value)
-  if (types.isMap(value)) return format.map(Array.from(value, (pair) => convertItems(pair, walk) as [unknown, unknown]))
-  if (types.isSet(value)) return format.set(convertItems([...value], walk))
-  if (types.isBoxedPrimitive(value) && !types.isSymbolObject(value)) return convertForm(value.valueOf(), name, walk)
-  if (ArrayBuffer.isView(value)) {
-    if (types.isTypedArray(value)) return format.typedArray(value)
-    if (format.keepsViews) return value
+/** Returns the result of a member's `toJSON` method, or the member itself if it has none or its type comes first. */
+function formOf(member: unknown, name: MemberName, { keepsViews }: Format): unknown {
+  if (!isObject(member) && typeof member !== 'function') return member
+  const { toJSON } = member as Methods
+  if (typeof toJSON !== 'function') return member
+  if (types.isDate(member)) {
+    if (isPlain(Object.getPrototypeOf(member))) return member
+    const text: unknown = toJSON.call(member, String(name ?? ''))
+    return text === new Date(member).toJSON() ? member : text
   }
-  if (format.isLenient) return isRawJSON(value) ? value : convertFields(value, walk)
-  const loss = hiddenContentOf(value)
-  if (loss !== undefined) throw badValue(name === '' ? loss : `in \`${name}\`: ${loss}`)
-  return convertFields(value, walk)
+  const isBytes = keepsViews ? ArrayBuffer.isView(member) : Buffer.isBuffer(member)
+  return isBytes || standardKindOf(member) !== undefined ? member : toJSON.call(member, String(name ?? ''))
 }
 
 /** TypeScript 6, which builds the API reference, does not declare this function. */
 const { isRawJSON } = JSON as JSON & { isRawJSON(value: unknown): boolean }
 
+function convertInstance(value: object, name: MemberName, walk: Walk): unknown {
+  const { format, isInModel } = walk
+  if (types.isDate(value)) return format.date(value, name)
+  const tag = Object.prototype.toString.call(value).slice('[object '.length, -1)
+  // Each of these checks is a call into Node.js, which an instance of the application's own class does not need.
+  if (tag !== 'Object') {
+    if (format.map && types.isMap(value)) return format.map(convertPairs(value, name, walk))
+    if (format.set && types.isSet(value)) return format.set(convertKeys(value, name, walk))
+    if (types.isTypedArray(value)) return format.typedArray(value, name, walk)
+    if (format.keepsViews && ArrayBuffer.isView(value)) return value
+    if (unboxed(value) !== value) return convert(unboxed(value), name, walk)
+    const kind = standardKindOf(value)
+    if (kind !== undefined) return format.standard(value, name, kind)
+  }
+  if (hidesContent(value, tag, isInModel ? (format.isLenient ? 'containers' : 'opaque') : 'all'))
+    refuse(value, name, walk)
+  checkMethods(value, name, walk)
+  return convertFields(value, name, walk, inModel(walk, name))
+}
+
+/** Converts an object to its fields. An instance, whose methods have been checked, has an `inner` walk for them. */
+function convertFields(value: object, name: MemberName, walk: Walk, inner?: Walk): unknown {
+  let fields: Record<string, unknown> = {}
+  let hasData = false
+  let hasMethod = false
+  for (const key of Object.keys(value)) {
+    const member = (value as Record<string, unknown>)[key]
+    const isData = typeof member === 'string' || Number.isFinite(member)
+    if (key === 'rawJSON' && walk.format.isLenient && isRawJSON(value)) return value
+    hasData ||= isData
+    hasMethod ||= typeof member === 'function'
+    const field = isData ? member : convert(member, key, inner ?? walk)
+    // An assignment to this name would set the prototype, whereas a computed name defines a field.
+    if (field !== undefined && key === '__proto__') fields = { ...fields, [key]: field }
+    else if (field !== undefined) fields[key] = field
+  }
+  if (inner === undefined && (hasMethod || !hasData)) checkMethods(value, name, walk)
+  return walk.format.object(fields, name)
+}
+
+/** Refuses the promises, streams and iterables that only their methods reveal. */
+function checkMethods(value: object, name: MemberName, walk: Walk): void {
+  const { format, isInModel } = walk
+  // A thenable with data may be the lazy relation of a row. Queries have `catch` too, or empty objects.
+  const mayBeRelation = () => format.isLenient && (isInModel || !('catch' in value)) && !hasMember(value, isEmpty)
+  if ('then' in value && isAwaitable(value) && !mayBeRelation()) refuse(value, name, walk)
+  if (!isInModel && Symbol.iterator in value && hidesContent(value, 'Object', 'containers')) refuse(value, name, walk)
+  if (!isStream(value)) return
+  walk.events?.onStream?.(value)
+  if (!isInModel) refuse(value, name, walk)
+  noteLoss(walk, 'nested stream', 'The stream', 'was stored without its content. Read it first, or leave it out.')
+}
+
+export function noteLoss({ warnings, field }: Walk, kind: string, subject: string, loss: string): void {
+  const place = field === undefined ? 'a value' : `the field ${JSON.stringify(field.slice(0, 80))}`
+  warnings.push([`${subject} in ${place} ${loss}`, kind])
+}
+
+function isEmpty(member: unknown): boolean {
+  const isOmitted = (field: unknown) => field === undefined || typeof field === 'function'
+  return isObject(member) && !Array.isArray(member) && Object.values(member).every(isOmitted)
+}
+
+function refuse(value: object, name: MemberName, { format }: Walk): never {
+  throw new Refusal(name, lossOf(value, format.name))
+}
+
 function convertItems(items: readonly unknown[], walk: Walk): unknown[] {
   const converted: unknown[] = []
-  for (let at = 0, { length } = items; at < length; at++) {
-    const item = items[at]
-    converted.push(item === undefined ? walk.format.undefinedItem() : convert(item, at, walk))
-  }
+  for (let at = 0, { length } = items; at < length; at++) converted.push(convertItem(items[at], at, walk))
   return converted
 }
 
-function convertFields(value: object, walk: Walk): unknown {
-  let fields: Record<string, unknown> = {}
-  for (const name of Object.keys(value)) {
-    const field = convert((value as Record<string, unknown>)[name], name, walk)
-    if (field === undefined) continue
-    // An assignment to this name would set the prototype, whereas a computed name defines a field.
-    if (name === '__proto__') fields = { ...fields, [name]: field }
-    else fields[name] = field
-  }
-  return walk.format.object(fields)
+function convertItem(item: unknown, name: MemberName, walk: Walk): unknown {
+  return item === undefined ? walk.format.undefinedItem() : convert(item, name, walk)
 }
 
-/**
- * Returns the result of a value's `toJSON` method. Returns the value unchanged if it has no such method, or if the
- * format supports the value's type directly.
- */
-export function jsonFormOf(value: unknown, name: string | number, { keepsViews }: Format): unknown {
-  if ((typeof value !== 'object' && typeof value !== 'function') || value === null) return value
-  const { toJSON } = value as Methods
-  if (typeof toJSON !== 'function' || types.isDate(value)) return value
-  return (keepsViews ? ArrayBuffer.isView(value) : Buffer.isBuffer(value)) ? value : toJSON.call(value, String(name))
+function convertPairs(map: ReadonlyMap<unknown, unknown>, name: MemberName, walk: Walk): [unknown, unknown][] {
+  const values = [...map.values()]
+  const nameOf = (key: unknown, at: number) => (typeof key === 'string' ? key : at)
+  return convertKeys(map.keys(), name, walk).map((key, at) => [key, convertItem(values[at], nameOf(key, at), walk)])
 }
 
-/** Returns an error message if an object's content is not in its enumerable fields, or undefined otherwise. */
-function hiddenContentOf(value: object): string | undefined {
-  if (isAwaitable(value)) return unawaited
-  if (isPlain(value)) return undefined
-  if (value instanceof Error || types.isNativeError(value)) return contentLoss(value)
-  if (Object.keys(value).length > 0) return undefined
-  // An object without enumerable fields is accepted if it is an instance of an application class, which may really be
-  // empty. A RegExp, a Blob or a collection would lose its content.
-  const isBuiltIn = Object.prototype.toString.call(value) !== '[object Object]'
-  return isBuiltIn || Symbol.iterator in value ? contentLoss(value) : undefined
+/** Converts the keys of a Map or Set. Refuses two that a reader would get as one, as two equal ObjectIds. */
+function convertKeys(keys: Iterable<unknown>, name: MemberName, walk: Walk): unknown[] {
+  const asRead = new Set<unknown>()
+  return Array.from(keys, (key, at) => {
+    const form = formOf(key, at, walk.format)
+    const converted = key === undefined ? walk.format.undefinedItem() : convert(key, at, walk, form)
+    // A tag is an object, but it may stand for a primitive.
+    const isPrimitiveTag = isObject(converted) && !isObject(unboxed(form))
+    if (asRead.add(isPrimitiveTag ? unboxed(form) : (converted ?? null)).size > at) return converted
+    throw new Refusal(name, 'two keys of a Map or Set would become equal: use strings as keys, such as String(id)')
+  })
 }
 
-function contentLoss(value: object): string {
-  return `the codec would drop the contents of ${kindNameOf(value)}: store a plain object with the fields that you need`
+/** Returns the walk for the members of an instance that has this name. */
+function inModel(walk: Walk, name: MemberName): Walk {
+  return walk.isInModel || name === undefined ? walk : { ...walk, isInModel: true }
+}
+
+function unboxed(value: unknown): unknown {
+  return isObject(value) && types.isBoxedPrimitive(value) && !types.isSymbolObject(value) ? value.valueOf() : value
+}
+
+export function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null
 }

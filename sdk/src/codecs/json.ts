@@ -1,152 +1,120 @@
-/**
- * JSON serialization that rejects silent data loss.
- *
- * JSON.stringify turns a promise into {} and an invalid Date into null. Such top-level values are rejected, with advice
- * on what to store instead. Nested values follow the normal JSON rules, except that promises and collections such as
- * Map and Set are rejected too, because {} is never what the caller meant.
- */
-import { types } from 'node:util'
-import { RingholdError } from '../protocol/index.ts'
-import { tracesOf, type ValueWarner, warnOfJsonLosses, warnOfStreams } from './members.ts'
-import { isPlain, isStream } from './streams.ts'
+/** Plain JSON: what `JSON.stringify` writes, unless the walk (formats.ts) refuses a member. */
+import { Buffer } from 'node:buffer'
+import { type Format, isObject, noteLoss, serializableOf } from './formats.ts'
+import type { ValueWarner } from './members.ts'
+import { badValue, badValueOf, checkAwaited, kindNameOf, Refusal, typedCure } from './refusals.ts'
+import { isPlain, type Methods } from './streams.ts'
+import { kindOf } from './typed-arrays.ts'
 
-/**
- * Serializes a value as JSON. Throws RINGHOLD_BAD_VALUE if that is impossible or would lose the value's content.
- * `events` gets the warnings about nested typed arrays and streams. `withTags` returns the data that is serialized in
- * place of the value, with tags for the types of `typedJson`, which are then no loss.
- */
-export function jsonOf(value: unknown, events?: ValueWarner, withTags?: (value: unknown) => unknown): string {
-  const loss = withTags && hasTag(value) ? undefined : lossOf(value)
-  if (loss !== undefined) throw badValue(loss)
-  let json: string | undefined
+const plainFormat: Format = {
+  name: 'JSON',
+  keepsViews: false,
+  isLenient: true,
+  nonFinite: () => null,
+  undefinedItem: () => null,
+  bigint(value, name) {
+    if (name !== undefined && 'toJSON' in BigInt.prototype) return value
+    throw new Refusal(name, `a BigInt cannot be serialized as JSON: store String(value), or ${typedCure}`)
+  },
+  date: (value) => value.toJSON(),
+  typedArray(value, name, walk) {
+    const cure = 'the typedJson or msgpack codec, or store'
+    if (name === undefined) throw new Refusal(name, `JSON has no typed arrays: use ${cure} the bytes as a Uint8Array`)
+    const loss = `into an object with numbered fields. Use ${cure} Array.from(array).`
+    if (!Buffer.isBuffer(value)) noteLoss(walk, 'typed array in JSON', `JSON has turned the ${kindOf(value)}`, loss)
+    return value
+  },
+  standard(value, name) {
+    if (typeof (value as Methods).toJSON === 'function') return value
+    throw new Refusal(name, `JSON would turn ${kindNameOf(value)} into {}: store String(value), or ${typedCure}`)
+  },
+  object: (fields) => fields,
+}
+
+/** Serializes a value as plain JSON. Throws RINGHOLD_BAD_VALUE if that is impossible or would lose its content. */
+export function jsonOf(value: unknown, events?: ValueWarner): string {
+  return jsonInFormat(value, plainFormat, events) ?? deepJsonOf(value, events)
+}
+
+/** Serializes a value in one of the JSON formats. Returns undefined if the value is too deep for the walk. */
+export function jsonInFormat(value: unknown, format: Format, events: ValueWarner | undefined): string | undefined {
+  checkAwaited(value)
+  if (typeof value === 'number' && !Number.isFinite(value)) throw badValue(`${value} cannot be serialized as JSON`)
+  if (value === undefined || typeof value === 'function' || typeof value === 'symbol')
+    throw badValue(`a value of type ${typeof value} cannot be serialized as JSON`)
+  const json = isPlainData(value) ? stringified(value, value) : '{}'
+  // The walk tells an empty object from one that has lost its fields, and wraps one that looks like a tag.
+  if (json !== '{}' && (format.isLenient || !json.includes('{"$'))) return json
   try {
-    json = JSON.stringify(withTags ? withTags(value) : value)
-  } catch (cause) {
-    throw badValue(
-      `the value cannot be serialized as JSON: ${cause instanceof Error ? cause.message : String(cause)}${/BigInt/.test(String(cause)) ? `; ${typedCure}` : ''}`,
-      cause,
-    )
+    const data = serializableOf(value, format, events)
+    return stringified(data, format.isLenient ? value : data)
+  } catch (error) {
+    if (/^RangeError: Maximum call stack/.test(String((error as Error).cause))) return undefined
+    throw error
   }
-  if (json === undefined) throw badValue('the value cannot be serialized as JSON')
-  // JSON.stringify escapes lone surrogates, except in text that comes from JSON.rawJSON.
-  if (!json.isWellFormed()) throw badValue('the JSON contains a lone surrogate, which UTF-8 cannot encode')
-  if (json === 'null' && value !== null)
-    throw badValue(`JSON would turn ${kindNameOf(value)} into null: fix the value, or store null`)
-  if (json === '{}' && isEmptied(value as object)) {
-    throw badValue(`JSON would turn ${kindNameOf(value)} into {}: store a plain object with the fields that you need`)
-  }
-  const traces = tracesOf(json)
-  const hasLossyMember = traces.hasEmptyObject && checkMembers(value as object, withTags !== undefined)
-  if (events === undefined || !(hasLossyMember || traces.hasIndex || traces.hasStreamState)) return json
-  if (withTags) warnOfStreams(events, value)
-  else warnOfJsonLosses(events, value, traces)
+}
+
+/** Serializes a value that is too deep for the walk's recursion, which JSON.stringify may still manage. */
+export function deepJsonOf(value: unknown, events: ValueWarner | undefined): string {
+  const json = stringified(value, value)
+  serializableOf(value, plainFormat, events, true)
   return json
 }
 
-/** Returns whether a value has a type that JSON refuses or empties, and for which `typedJson` has a tag. */
-function hasTag(value: unknown): boolean {
-  return typeof value === 'bigint' || types.isMap(value) || types.isSet(value) || types.isTypedArray(value)
-}
-
-const typedCure = 'use the typedJson codec in place of plain JSON'
-export const unawaited = 'the value is a promise or a query: await it first'
-export const unread = 'the value is a stream: read it first, and store its content'
-
-/** Throws RINGHOLD_BAD_VALUE for a promise or another thenable, such as a database query that was not awaited. */
-export function checkAwaited(value: unknown): void {
-  if (isAwaitable(value)) throw badValue(unawaited)
-}
-
-export function badValue(detail: string, cause?: unknown): RingholdError {
-  return new RingholdError('RINGHOLD_BAD_VALUE', { detail, cause })
-}
-
-/** The methods that reveal what kind of object a value is (duck typing). */
-export interface Methods {
-  readonly then?: unknown
-  readonly toJSON?: unknown
-  readonly arrayBuffer?: unknown
-  readonly [Symbol.iterator]?: unknown
-}
-
-/** Returns an error message if a value's type shows that JSON would lose its content, or undefined otherwise. */
-function lossOf(value: unknown): string | undefined {
-  if (typeof value === 'number') return Number.isFinite(value) ? undefined : `${value} cannot be serialized as JSON`
-  if (typeof value === 'bigint') return `a BigInt cannot be serialized as JSON: store String(value), or ${typedCure}`
-  if (typeof value !== 'object')
-    return typeof value === 'boolean' ? undefined : `a value of type ${typeof value} cannot be serialized as JSON`
-  if (value === null || Array.isArray(value)) return undefined
-  if (isAwaitable(value)) return unawaited
-  if (ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value)) {
-    const cure = types.isTypedArray(value) ? 'use the typedJson or msgpack codec, or store' : 'store'
-    return `${kindNameOf(value)} cannot be serialized as JSON: ${cure} its bytes as a Uint8Array`
+/** Returns the JSON of `data`, which stands for the application's `value`. */
+function stringified(data: unknown, value: unknown): string {
+  let json: string
+  try {
+    json = JSON.stringify(data)
+  } catch (cause) {
+    throw badValueOf(cause)
   }
-  if (typeof (value as Methods).toJSON === 'function') return undefined
-  if (isStream(value)) return unread
-  if (types.isMap(value) || types.isSet(value)) return collectionLoss(value)
-  if (value instanceof Error || types.isNativeError(value)) {
-    return `JSON would drop the message of ${kindNameOf(value)}: store a plain object with the fields that you need`
-  }
-  return undefined
+  // JSON.stringify escapes lone surrogates, except in text that comes from JSON.rawJSON.
+  if (!json.isWellFormed()) throw badValue('the JSON contains a lone surrogate, which UTF-8 cannot encode')
+  if (json !== 'null' || value === null) return json
+  throw badValue(`JSON would turn ${kindNameOf(value)} into null: fix the value, or store null`)
 }
 
-export function isAwaitable(value: unknown): boolean {
-  return typeof (value as Partial<Methods> | null)?.then === 'function'
-}
-
-function collectionLoss(value: object): string {
-  const cure = hasTag(value) ? `, or ${typedCure}` : ''
-  return `JSON would drop the contents of ${kindNameOf(value)}: store [...value] or Object.fromEntries(value)${cure}`
-}
+/** The depth at which `isPlainData` gives up, so that a circular value ends its search. */
+const searchDepth = 32
 
 /**
- * Returns whether an object that serializes to {} has lost content. An object whose fields are all undefined counts as
- * empty.
+ * Returns whether a value certainly needs no walk, because it has only primitives, arrays and plain objects. Every write
+ * of an object pays for this search, so it calls no `toJSON` and copies nothing.
  */
-export function isEmptied(value: object): boolean {
-  if (typeof (value as Methods).toJSON === 'function') return false
-  const fields = Object.values(value)
-  return fields.length > 0 ? fields.some((field) => field !== undefined) : !isPlain(value)
-}
-
-/**
- * Throws RINGHOLD_BAD_VALUE if a nested member lost its content, and returns whether one is a typed array or a stream,
- * which only gets a warning. It runs only if the JSON contains `{}`.
- */
-function checkMembers(value: object, isTagged: boolean): boolean {
-  let hasLossyMember = false
-  const holders = [value]
-  for (let holder = holders.pop(); holder !== undefined; holder = holders.pop()) {
-    // Skip objects with a `toJSON` method, because their members may not appear in the JSON.
-    if (typeof (holder as Methods).toJSON === 'function') continue
-    if (isTagged && hasTag(holder)) {
-      if (!types.isTypedArray(holder)) holders.push([...(holder as Iterable<unknown>)])
-      continue
-    }
-    for (const name of Object.keys(holder)) {
-      const member = (holder as Record<string, unknown>)[name]
-      if (typeof member !== 'object' || member === null) continue
-      const loss = isTagged && hasTag(member) ? undefined : memberLossOf(member)
-      if (loss !== undefined) throw badValue(`in \`${name}\`: ${loss}`)
-      hasLossyMember ||= ArrayBuffer.isView(member) || isStream(member)
-      holders.push(member)
-    }
+function isPlainData(value: unknown): boolean {
+  try {
+    return isPlainMember(value, 0)
+  } catch {
+    // The walk reports the error of a getter.
+    return false
   }
-  return hasLossyMember
 }
 
-function memberLossOf(member: object): string | undefined {
-  const { then, toJSON, arrayBuffer, [Symbol.iterator]: iterator } = member as Methods
-  if (typeof then === 'function') return lossOf(member)
-  if (typeof toJSON === 'function' || Array.isArray(member) || Object.keys(member).length > 0) return undefined
-  if (types.isAnyArrayBuffer(member)) return lossOf(member)
-  if (typeof arrayBuffer === 'function') return `JSON would drop the contents of ${kindNameOf(member)}: read it first`
-  if (ArrayBuffer.isView(member) || types.isBoxedPrimitive(member)) return undefined
-  return typeof iterator === 'function' ? collectionLoss(member) : undefined
+function isPlainMember(member: unknown, depth: number): boolean {
+  if (typeof member === 'string') return true
+  if (typeof member === 'number') return Number.isFinite(member)
+  if (isObject(member)) return depth < searchDepth && isPlainHolder(member, depth + 1)
+  return typeof member !== 'function' && typeof member !== 'bigint'
 }
 
-export function kindNameOf(value: unknown): string {
-  if (types.isDate(value)) return 'an invalid Date'
-  const name = (value as object).constructor?.name || 'object'
-  return `${/^[AEIO]/i.test(name) ? 'an' : 'a'} ${name}`
+function isPlainHolder(value: Record<string, unknown>, depth: number): boolean {
+  if (typeof value.toJSON === 'function') return false
+  if (Array.isArray(value)) {
+    for (let at = 0; at < value.length; at++) {
+      const item: unknown = value[at]
+      if (item === undefined || !isPlainMember(item, depth)) return false
+    }
+    return true
+  }
+  // Reading the constructor is several times faster than asking for the prototype.
+  if (value.constructor !== Object && !isPlain(value)) return false
+  let hasData = false
+  for (const name in value) {
+    const member = value[name]
+    if (typeof member === 'string' || Number.isFinite(member)) hasData = true
+    else if (!isPlainMember(member, depth)) return false
+  }
+  // Only an object without data can be a stream or an iterable that has lost its content.
+  return hasData || !(Symbol.asyncIterator in value || Symbol.iterator in value)
 }

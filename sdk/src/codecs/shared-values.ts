@@ -1,6 +1,7 @@
 /** Freezes the values that all readers of a near cache share. */
 import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
+import { isObject } from './formats.ts'
 import { isPlain } from './streams.ts'
 
 /**
@@ -34,8 +35,8 @@ export class SharedTyped {
 }
 
 /**
- * Deep-freezes a value that was parsed from `typedJson`, and returns true. If it contains a Map, a Set or a typed array,
- * which cannot be frozen, it freezes nothing and returns false.
+ * Deep-freezes a value that was parsed from `typedJson`, and returns true. If it contains any other object than a
+ * Date, such as a Map or a URL, which cannot be frozen, it freezes nothing and returns false.
  */
 export function freezeTyped(value: unknown): boolean {
   const objects: object[] = isObject(value) ? [value] : []
@@ -90,8 +91,4 @@ export function frozen(value: unknown): unknown {
     Object.freeze(next)
   }
   return value
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null
 }

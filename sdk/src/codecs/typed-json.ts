@@ -1,9 +1,11 @@
 /** The format `typedJson`: JSON with tags for the types that JSON lacks. */
 import { Buffer } from 'node:buffer'
 import type { Codec } from './codec.ts'
-import { type Format, serializableOf } from './formats.ts'
-import { jsonOf } from './json.ts'
+import { type Format, isObject } from './formats.ts'
+import { jsonInFormat } from './json.ts'
 import { asBuiltIn } from './members.ts'
+import { badValue, type MemberName } from './refusals.ts'
+import { type StandardKind, standardContentOf, standardKinds, standardValueOf } from './standard-types.ts'
 import { kindOf, littleEndianOf, type TypedArray, typedArrayKinds, typedArrayOf } from './typed-arrays.ts'
 
 export const typedType = 'application/vnd.ringhold+json'
@@ -18,22 +20,25 @@ export const typedType = 'application/vnd.ringhold+json'
  *       Buffer, in Base64                                       { "$Buffer": "YWI=" }
  *       NaN, Infinity and -Infinity                             { "$number": "NaN" }
  *       undefined in an array, a Map or a Set                   { "$undefined": null }
+ *       a Temporal object, a URL or a RegExp, as its text       { "$PlainDate": "2026-01-31" }
  *
  * An object whose only property starts with `$` is wrapped: `{ "$object": { "$date": 5 } }`. Everything else is plain
- * JSON, so any JSON parser can read it.
- *
- * It rejects a nested Error or RegExp, which JSON would empty.
+ * JSON, so any JSON parser can read it. A value with an unknown or malformed tag cannot be decoded.
  */
-export const typedJson: Codec = asBuiltIn<Codec>({
+export const typedJson: Codec = asBuiltIn({
   contentType: typedType,
-  // `jsonOf` rejects NaN or an infinity as the whole value.
-  encode: (value) => jsonOf(typeof value === 'number' ? value : serializableOf(value, new TypedFormat(false))),
+  encode(value, events) {
+    const text = jsonInFormat(value, new TypedFormat(false), events)
+    if (text === undefined) throw badValue('the value is nested too deeply for the typedJson codec')
+    return text
+  },
   decode: (bytes) => parseTyped(utf8.decode(bytes)),
 })
 
 const utf8 = new TextDecoder('utf-8', { fatal: true })
 
 export class TypedFormat implements Format {
+  readonly name = 'JSON'
   readonly keepsViews = false
   readonly isLenient: boolean
   /** Whether the output is `typedJson`. A lenient format writes plain JSON unless it has met a type that needs a tag. */
@@ -44,7 +49,9 @@ export class TypedFormat implements Format {
     this.isTyped = !isLenient
   }
 
-  nonFinite(value: number): unknown {
+  nonFinite(value: number, name: MemberName): unknown {
+    // As the whole value, NaN, an infinity or an invalid Date is a mistake. `jsonInFormat` rejects their null.
+    if (name === undefined && this.isLenient) return null
     return this.#tagged({ $number: String(value) })
   }
 
@@ -56,15 +63,20 @@ export class TypedFormat implements Format {
     return this.#tagged({ $bigint: String(value) })
   }
 
-  date(value: Date): unknown {
-    // The copy has no methods of a subclass. An invalid date becomes null, as in plain JSON.
+  date(value: Date, name: MemberName): unknown {
+    // The copy has no methods of a subclass.
     const date = new Date(value)
-    return this.#tagged({ $date: Number.isNaN(date.getTime()) ? null : date.toISOString() })
+    if (!Number.isNaN(date.getTime())) return this.#tagged({ $date: date.toISOString() })
+    return name === undefined && this.isLenient ? null : this.#tagged({ $date: null })
   }
 
   typedArray(value: TypedArray): unknown {
     const kind = Buffer.isBuffer(value) ? 'Buffer' : kindOf(value)
     return this.#tagged({ [`$${kind}`]: littleEndianOf(value).toString('base64') })
+  }
+
+  standard(value: object, _name: MemberName, kind: StandardKind): unknown {
+    return this.#tagged({ [`$${kind}`]: standardContentOf(kind, value) })
   }
 
   map(pairs: unknown): unknown {
@@ -88,6 +100,11 @@ export class TypedFormat implements Format {
   }
 }
 
+/** Says that a value has a tag that is malformed, or that only a later version knows. */
+export class TagError extends TypeError {
+  override readonly name = 'TagError'
+}
+
 /** Parses the output of `typedJson`. */
 export function parseTyped(text: string): unknown {
   return fromTyped(JSON.parse(text))
@@ -95,12 +112,17 @@ export function parseTyped(text: string): unknown {
 
 /** Restores the tagged types in freshly parsed JSON. The value is not shared yet, so it is modified in place. */
 function fromTyped(value: unknown): unknown {
-  if (typeof value !== 'object' || value === null) return value
+  if (!isObject(value)) return value
   if (Array.isArray(value)) return withItems(value)
-  const fields = value as Record<string, unknown>
-  const name = typeTagOf(fields)
-  const read = name === undefined ? undefined : readers[name]
-  return read === undefined ? withMembers(fields) : read(fields[name as string])
+  const tag = typeTagOf(value)
+  if (tag === undefined) return withMembers(value)
+  try {
+    return (readers[tag] as Reader)(value[tag])
+  } catch (cause) {
+    if (cause instanceof TagError) throw cause
+    const fault = tag in readers ? 'malformed' : 'unknown to this version of the SDK'
+    throw new TagError(`the tag ${JSON.stringify(tag.slice(0, 80))} is ${fault}`, tag in readers ? { cause } : {})
+  }
 }
 
 function withItems(items: unknown[]): unknown[] {
@@ -116,22 +138,38 @@ function withMembers(fields: Record<string, unknown>): unknown {
   return fields
 }
 
-const readers: Readonly<Record<string, (content: unknown) => unknown>> = {
-  $date: (text) => new Date((text as string | null) ?? Number.NaN),
-  $bigint: (text) => BigInt(text as string),
-  $map: (pairs) => new Map(withItems(pairs as unknown[]) as [unknown, unknown][]),
-  $set: (members) => new Set(withItems(members as unknown[])),
-  $number: Number,
-  $undefined: () => undefined,
+type Reader = (content: unknown) => unknown
+
+const readers: Readonly<Record<string, Reader>> = {
+  $date(text) {
+    const date = new Date(text === null ? Number.NaN : textOf(text, /^[+-]?\d{4,6}-\d\d-\d\d/))
+    return checked(date, text === null || !Number.isNaN(date.getTime()))
+  },
+  $bigint: (text) => BigInt(textOf(text, /^-?\d+$/)),
+  $map: (pairs) => new Map(itemsOf(pairs).map((pair) => checked(pair as [unknown, unknown], isPair(pair)))),
+  $set: (members) => new Set(itemsOf(members)),
+  $number: (text) => Number(textOf(text, /^(NaN|-?Infinity)$/)),
+  $undefined: (content) => checked(undefined, content === null),
   // A Buffer gets its own memory, so that it neither keeps nor exposes the pool of Node.js.
-  $Buffer: (text) => Buffer.from(new Uint8Array(Buffer.from(text as string, 'base64')).buffer),
-  $object: (fields) => withMembers(fields as Record<string, unknown>),
-  ...Object.fromEntries(
-    typedArrayKinds.map((kind) => [
-      `$${kind}`,
-      (text: unknown) => typedArrayOf(kind, Buffer.from(text as string, 'base64')),
-    ]),
-  ),
+  $Buffer: (text) => Buffer.from(new Uint8Array(bytesOf(text)).buffer),
+  $object: (fields) => withMembers(checked(fields as never, isObject(fields) && !Array.isArray(fields))),
+  ...Object.fromEntries<Reader>(typedArrayKinds.map((kind) => [`$${kind}`, (it) => typedArrayOf(kind, bytesOf(it))])),
+  ...Object.fromEntries<Reader>(standardKinds.map((kind) => [`$${kind}`, (it) => standardValueOf(kind, it)])),
+}
+
+const textOf = (text: unknown, form: RegExp) => checked(text as string, typeof text === 'string' && form.test(text))
+const itemsOf = (items: unknown) => withItems(checked(items as unknown[], Array.isArray(items)))
+const isPair = (pair: unknown) => Array.isArray(pair) && pair.length === 2
+
+/** Decodes Base64. Node.js skips invalid characters, so they show in the length. */
+function bytesOf(text: unknown): Buffer {
+  const bytes = Buffer.from(checked(text as string, typeof text === 'string'), 'base64')
+  return checked(bytes, Math.ceil(bytes.length / 3) * 4 === (text as string).length)
+}
+
+function checked<T>(value: T, isWellFormed: boolean): T {
+  if (!isWellFormed) throw new TypeError('its content has another form')
+  return value
 }
 
 /** Returns the name of an object's only property, if that name starts with `$`. */

@@ -7,7 +7,7 @@
  */
 
 import type { NearCacheOptions } from '../call-options.ts'
-import { badOption } from '../protocol/bad-option.ts'
+import { badOption, shown } from '../protocol/bad-option.ts'
 import { checkTtlMs, tagHashSeed, tagsIn } from '../protocol/index.ts'
 import { hash32, hash32Bytes } from '../ring/index.ts'
 import type { Runtime } from '../time/timers.ts'
@@ -179,7 +179,7 @@ function nearCacheSettingsOf(options: NearCacheOptions): NearCacheSettings {
   }
   const { bytesMax = defaultBytesMax, ttlMs = defaultTtlMs } = options
   if (!Number.isInteger(bytesMax) || bytesMax < 1 || bytesMax > bytesMaxMax) {
-    throw badOption(`\`nearCache.bytesMax\` must be an integer from 1 to ${bytesMaxMax}, not ${String(bytesMax)}`)
+    throw badOption(`\`nearCache.bytesMax\` must be an integer from 1 to ${bytesMaxMax}, not ${shown(bytesMax)}`)
   }
   if (ttlMs !== 0) checkTtlMs(ttlMs, Date.now)
   return { bytesMax, ttlMs }

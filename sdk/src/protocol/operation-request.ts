@@ -133,8 +133,13 @@ function writeElements(kind: OperationKind, { name, names = [], values, scores }
   }
 }
 
+/** Unlike `instanceof`, it recognizes the bytes of another realm, such as a Buffer in a test with jsdom. */
+function isBytes(value: unknown): boolean {
+  return ArrayBuffer.isView(value) && Reflect.get(value, Symbol.toStringTag) === 'Uint8Array'
+}
+
 function writeName({ type }: OperationKind, name: unknown): void {
-  if (typeof name === 'string' ? !maybeEscaped.test(name) : name instanceof Uint8Array) {
+  if (typeof name === 'string' ? !maybeEscaped.test(name) : isBytes(name)) {
     writeItem(name as ElementName)
     return
   }

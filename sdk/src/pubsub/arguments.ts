@@ -1,4 +1,5 @@
 /** Validates the arguments of `publish` and `subscribe`. */
+import { types } from 'node:util'
 import { type CallOptions, checkNames } from '../call-options.ts'
 import {
   type Codec,
@@ -9,7 +10,7 @@ import {
   encode,
   encodingOf,
 } from '../codecs/codec.ts'
-import { badOption } from '../protocol/bad-option.ts'
+import { badOption, shown } from '../protocol/bad-option.ts'
 import {
   channelBytesMax,
   defaultLimits,
@@ -55,7 +56,7 @@ export function checkSubscribeOptions(options: SubscribeOptions): void {
   const { raw, bufferMax } = options
   if (raw !== undefined && typeof raw !== 'boolean') throw badOption(`\`raw\` must be a boolean, not ${typeof raw}`)
   if (bufferMax !== undefined && !(Number.isSafeInteger(bufferMax) && bufferMax > 0))
-    throw badOption(`\`bufferMax\` must be a positive integer, not ${String(bufferMax)}`)
+    throw badOption(`\`bufferMax\` must be a positive integer, not ${shown(bufferMax)}`)
 }
 
 /** Encodes a message like a value. Throws RINGHOLD_MESSAGE_TOO_LARGE, and otherwise like `encode`. */
@@ -63,7 +64,7 @@ export function encodeMessage(value: unknown, { codec, contentType, events }: En
   try {
     const encoded = encode(value, { ...encodingOf(codec), contentType, limits, events })
     // A message can wait or be sent again, and the caller may reuse its buffer meanwhile.
-    return value instanceof Uint8Array ? { ...encoded, value: copyOf(value) } : encoded
+    return types.isUint8Array(value) ? { ...encoded, value: copyOf(value) } : encoded
   } catch (error) {
     if (!(error instanceof RingholdError) || error.code !== 'RINGHOLD_VALUE_TOO_LARGE') throw error
     const detail = `the message is larger than ${messageBytesMax} bytes`

@@ -3,7 +3,7 @@
  * its own, which an edit or a spread keeps, and which a new object lacks. The stripped fields follow that symbol.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { isObject, type StrippedField } from './stripped-fields.ts'
+import { isPlainObject, type StrippedField } from './stripped-fields.ts'
 
 export interface Computed<T> {
   readonly value: T | undefined
@@ -72,7 +72,7 @@ function followed<T>(result: T | undefined, stripped: readonly StrippedField[], 
   // A codec may preserve cycles.
   const open = new Map<unknown, unknown>()
   const visit = (value: unknown, path: readonly string[]): unknown => {
-    if (!isObject(value) && !(Array.isArray(value) && value.constructor.name === 'Array')) return value
+    if (!isPlainObject(value) && !(Array.isArray(value) && value.constructor.name === 'Array')) return value
     if (open.has(value)) return open.get(value)
     const copy = shallowCopyOf(value)
     open.set(value, copy)
@@ -100,5 +100,5 @@ function shallowCopyOf(value: object): Record<string | symbol, unknown> {
 }
 
 function at(value: unknown, path: readonly string[]): unknown {
-  return path.reduce((parent, name) => (isObject(parent) ? parent[name] : undefined), value)
+  return path.reduce((parent, name) => (isPlainObject(parent) ? parent[name] : undefined), value)
 }

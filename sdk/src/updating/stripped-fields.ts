@@ -26,7 +26,7 @@ export function strippedFieldsOf(stored: unknown, output: unknown): StrippedFiel
   // A codec may preserve cycles.
   const seen = new Set<Fields>()
   const search = (stored: unknown, output: unknown, path: readonly string[]): StrippedField[] => {
-    if (!isObject(stored) || !isObject(output) || seen.has(output)) return []
+    if (!isPlainObject(stored) || !isPlainObject(output) || seen.has(output)) return []
     seen.add(output)
     return Object.entries(stored).flatMap(([name, value]) =>
       Object.hasOwn(output, name) ? search(value, output[name], [...path, name]) : { path, name, value },
@@ -68,7 +68,7 @@ export async function withStrippedFields(
 
 /** Returns a copy with the fields added, except where the value has the field itself, or no longer has its object. */
 function withFields(value: unknown, fields: readonly StrippedField[], depth = 0): unknown {
-  if (!isObject(value) && !Array.isArray(value)) return value
+  if (!isPlainObject(value) && !Array.isArray(value)) return value
   const members = new Map(Object.entries(value))
   const nested = new Map<string, StrippedField[]>()
   for (const field of fields) {
@@ -86,11 +86,11 @@ function withFields(value: unknown, fields: readonly StrippedField[], depth = 0)
 
 /** Returns whether `output` equals `before` wherever `after` does. The rest depends on time or chance, as a default may. */
 function agrees(output: unknown, before: unknown, after: unknown): boolean {
-  if (!isObject(output) || !isObject(before) || !isObject(after))
+  if (!isPlainObject(output) || !isPlainObject(before) || !isPlainObject(after))
     return isDeepStrictEqual(output, before) || !isDeepStrictEqual(before, after)
   return Object.keys({ ...output, ...before }).every((name) => agrees(output[name], before[name], after[name]))
 }
 
-export function isObject(value: unknown): value is Fields {
+export function isPlainObject(value: unknown): value is Fields {
   return typeof value === 'object' && value !== null && isPlain(value)
 }

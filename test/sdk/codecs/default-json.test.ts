@@ -22,13 +22,13 @@ class Row {
   }
 }
 
-/** Generates values with everything that JSON converts, empties or omits, except the types that need a tag. */
+/** Generates values with everything that JSON converts or omits, except the types that need a tag. */
 const { value: untypedValues } = fc.letrec((tie) => ({
   value: fc.oneof(
     { maxDepth: 4 },
     plainValues,
-    fc.constantFrom<unknown>(-0, () => 1, Symbol('a'), Object(5), Object('a'), Object(Symbol('a')), '\ud800'),
-    fc.constantFrom<unknown>(new Row(), new Error('a'), /a/, new URL('http://a/'), new DataView(new ArrayBuffer(1))),
+    fc.constantFrom<unknown>(-0, () => 1, Symbol('a'), Object(5), Object('a'), '\ud800'),
+    fc.constantFrom<unknown>(new Row(), Object.create(null), runInNewContext('({ a: [1] })')),
     fc.constantFrom<unknown>({ a: undefined }, { toJSON: (name: unknown) => [name] }, model(undefined)),
     fc.constant(Object.assign(() => 1, { toJSON: () => 'function' })),
     fc.array(tie('value'), { maxLength: 3 }),
@@ -72,11 +72,11 @@ test('a patched toJSON of BigInt does not turn it into a string', async (t) => {
   t.ok(isDeepStrictEqual(copies, [{ id: 1n }, 1n]))
 })
 
-test('a value that plain JSON stores is never refused', async (t) => {
+test('an error of the walk is not hidden by a fallback to plain JSON, and a deep value keeps its types', async (t) => {
   const parent = { children: new Map<number, unknown>() }
   parent.children.set(1, parent)
-  t.equal(stored(model(parent)).value, '{"children":{}}')
-  t.ok(isDeepStrictEqual(roundTrip(model({ at, later: Promise.resolve(1) })), { at, later: {} }))
+  t.throws(() => stored(model(parent)), { ...badValue, message: /circular/ })
+  t.throws(() => stored(model({ at, later: Promise.resolve(1) })), { ...badValue, message: /await it first/ })
   const deep = Array.from({ length: 1_000 }).reduce((inner) => [inner], 1)
   t.equal(String(stored(deep).value), JSON.stringify(deep))
   t.equal(stored([deep, at]).contentType, typedJson.contentType)
@@ -84,7 +84,7 @@ test('a value that plain JSON stores is never refused', async (t) => {
 
 test('a value whose content would be lost is rejected, also beside or inside a type with a tag', async (t) => {
   const invalid = new Date(Number.NaN)
-  for (const value of [Number.NaN, 1 / 0, Object(1 / 0), invalid, model(Number.NaN), undefined, new Error('a'), /a/])
+  for (const value of [Number.NaN, 1 / 0, Object(1 / 0), invalid, model(Number.NaN), undefined, new Error('a')])
     t.throws(() => stored(value), badValue, inspect(value))
   for (const it of [Promise.resolve(1), new Blob(['a']), new Headers(), new ArrayBuffer(1)])
     for (const value of [it, { at, it }, new Map([[1, it]]), { set: new Set([[it]]) }])

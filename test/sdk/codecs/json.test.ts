@@ -61,7 +61,7 @@ test('a value that JSON cannot represent or would silently change is rejected wi
     t.throws(() => jsonOf(value), { code: 'RINGHOLD_BAD_VALUE', message }, String(message))
 })
 
-test('a promise or a collection that would become {} is rejected at any depth', async (t) => {
+test('an object that would become {} is rejected at any depth', async (t) => {
   const rows: [value: unknown, message: RegExp][] = [
     [{ user: Promise.resolve(1) }, /in `user`: the value is a promise/],
     [{ page: { users: [{}, Promise.resolve(1)] } }, /in `1`: the value is a promise/],
@@ -69,6 +69,8 @@ test('a promise or a collection that would become {} is rejected at any depth', 
     [{ byId: new Map([[1, 2]]) }, /in `byId`: JSON would drop the contents of a Map/],
     [{ ids: new Map().keys() }, /in `ids`/],
     [[new Headers()], /in `0`/],
+    [{ error: new Error('a') }, /in `error`: JSON would drop the message/],
+    [{ pattern: /a/ }, /in `pattern`.*store String\(value\)/],
     [{ file: new Blob(['a']) }, /in `file`.*read it first/],
     [{ bytes: new ArrayBuffer(1) }, /in `bytes`.*Uint8Array/],
   ]
@@ -86,7 +88,7 @@ test('all other values serialize exactly as with JSON.stringify', async (t) => {
     { a: undefined },
     { options: new Options(), money: new Money(), text: Object(''), none: [] },
     { at: new Date(0), never: new Date(Number.NaN), ratio: Number.NaN, list: [undefined] },
-    { error: new Error('a'), pattern: /a/, vector: new Float32Array(0), bytes: Buffer.from('a') },
+    { vector: new Float32Array(0), bytes: Buffer.from('a') },
     { toJSON: () => ({}), hidden: new Map() },
     new URL('http://a/{}'),
     Object(5),

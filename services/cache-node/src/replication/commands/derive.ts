@@ -126,7 +126,7 @@ export function derive(command: NodeCommand, stored: Entry | undefined, now: num
 
 function increment(command: NodeCommand, present: Entry | undefined, now: number): DerivedWrite {
   const { ttlMs } = command
-  const { sum, value } = incremented(present?.value, command, parseInteger)
+  const { sum, value } = incremented(present?.value, command, (stored) => parseInteger(stored, present?.contentType))
   const created = present === undefined
   const expiresAt = created ? (ttlMs === undefined ? undefined : now + ttlMs) : present.expiresAt
   return {
@@ -146,10 +146,22 @@ function increment(command: NodeCommand, present: Entry | undefined, now: number
   }
 }
 
-function parseInteger(value: Uint8Array): bigint {
+function parseInteger(value: Uint8Array, contentType = ''): bigint {
   const text = String.fromCharCode(...value.subarray(0, 21)).trim()
   if (numberPattern.test(text) && value.length <= 21) return BigInt(text)
+  if (text.startsWith('{"$bigint":') || (contentType.startsWith('application/msgpack') && isPackedBigint(value))) {
+    throw new RingholdError('RINGHOLD_NOT_A_NUMBER', {
+      detail: 'cannot increment the stored value, because the SDK has stored it as a bigint',
+      advice: 'Store Number(value) or String(value), or pass the bigint as the option `initial`.',
+    })
+  }
+  const kind = /^"-?\d/.test(text) ? 'a JSON string, and not' : 'not'
   throw new RingholdError('RINGHOLD_NOT_A_NUMBER', {
-    detail: 'cannot increment the stored value, because it is not a decimal integer',
+    detail: `cannot increment the stored value, because it is ${kind} a decimal integer`,
   })
+}
+
+/** Returns whether MessagePack starts with the SDK's extension type 1, in the form "ext 8" or "fixext". */
+function isPackedBigint([form = 0, second, third]: Uint8Array): boolean {
+  return form === 0xc7 ? third === 1 : form >= 0xd4 && form <= 0xd8 && second === 1
 }
