@@ -1,5 +1,6 @@
 /** Tests that `close` waits for calls of several steps, and rejects the calls that begin after it. */
 
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { EventEmitter } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { KeyvRinghold } from '#sdk/adapters/keyv.js'
@@ -171,6 +172,43 @@ test('while a client closes, a loader, an update function and a job can make cal
     await Promise.all([...calls, closing])
     t.strictSame(seen, ['EUR', 'EUR', 'EUR'], name)
   }
+})
+
+test('a timer that a loader has left behind does not keep a closing client open', async (t) => {
+  const client = await Ringhold.connect(await optionsOf())
+  const { open, opened } = gate()
+  const codes = new Set<string>()
+  let [loads, running] = [0, 0]
+  const load = () => {
+    running++
+    return opened.then(() => 1)
+  }
+  const tick = () => client.getOrSet(`tick ${loads++}`, load).catch(({ code }) => codes.add(code))
+  await client.getOrSet('starts a timer', () => {
+    const timer = setInterval(tick, 1)
+    t.teardown(() => clearInterval(timer))
+    return 1
+  })
+  await until(() => running > 0, 'a load of the timer')
+  const closing = client.close({ timeoutMs: patienceMs })
+  await until(() => codes.size > 0, 'a call is rejected')
+  t.strictSame([client.status, ...codes], ['closing', 'RINGHOLD_CLOSED'])
+  open()
+  await closing
+})
+
+test('while a client closes, a job of a queue can make calls in the context of the job before it', async (t) => {
+  const client = await Ringhold.connect(await optionsOf())
+  const { open, opened } = gate()
+  let inFirstContext: (job: () => Promise<unknown>) => Promise<unknown> = (job) => job()
+  await client.getOrSet('first job', () => {
+    inFirstContext = AsyncLocalStorage.snapshot()
+    return 1
+  })
+  const loading = client.getOrSet('second job', () => opened.then(() => inFirstContext(() => client.get('first job'))))
+  const closing = client.close({ timeoutMs: patienceMs })
+  open()
+  t.strictSame(await Promise.all([loading, closing]), [1, undefined])
 })
 
 test("while a client closes, a loader's listener is rejected if other code emits its event", async (t) => {
