@@ -169,7 +169,8 @@ export interface RequestedLease extends Leasing {
 
 /** Tracks the callers that are reading or loading one key. The record is removed when the last of them leaves. */
 interface Readers {
-  readonly id: string
+  readonly cache: string
+  readonly key: string
   count: number
   /** How often the key has changed while these callers waited for another client, since one of them last found it. */
   fruitlessWaits: number
@@ -189,9 +190,13 @@ export interface Reader {
 /** The fields of a command that identify its key. */
 type KeyOfCache = Pick<GetCommand, 'cache' | 'key'>
 
+/** A cache keeps its map of keys while none is being read, unless the client has more maps than this. */
+export const idleCachesMax = 64
+
 /** The loads of one client. */
 export class Loads {
-  readonly #keys = new InFlightMap<string, Readers>()
+  /** The keys of each cache. One map for all would need a joined string for each lookup, which V8 has to intern. */
+  readonly #caches = new Map<string, InFlightMap<string, Readers>>()
   /**
    * For each key, when reloading its stale value last failed, and that value's version. The oldest failure comes first.
    */
@@ -203,16 +208,23 @@ export class Loads {
   }
 
   /** Registers a reader of a key. The caller must call `leave` when it has finished. */
-  enter(key: KeyOfCache): Reader {
-    const id = keyIdOf(key)
-    const readers = this.#keys.get(id) ?? { id, count: 0, fruitlessWaits: 0, flight: undefined, lease: undefined }
-    if (readers.count++ === 0) this.#keys.set(id, readers)
+  enter({ cache, key }: KeyOfCache): Reader {
+    let keys = this.#caches.get(cache)
+    if (keys === undefined) {
+      keys = new InFlightMap()
+      this.#caches.set(cache, keys)
+    }
+    const readers = keys.get(key) ?? { cache, key, count: 0, fruitlessWaits: 0, flight: undefined, lease: undefined }
+    if (readers.count++ === 0) keys.set(key, readers)
     return { readers, enteredAt: nextTime(), lease: undefined }
   }
 
   leave({ readers }: Pick<Reader, 'readers'>, hasFound = false): void {
     if (hasFound) readers.fruitlessWaits = 0
-    if (--readers.count === 0) this.#keys.delete(readers.id)
+    if (--readers.count > 0) return
+    const keys = this.#caches.get(readers.cache) as InFlightMap<string, Readers>
+    keys.delete(readers.key)
+    if (keys.size === 0 && this.#caches.size > idleCachesMax) this.#caches.delete(readers.cache)
   }
 
   /** Returns the load that a reader can share: one that is in flight, or that ended while the reader was reading. */
@@ -262,18 +274,18 @@ export class Loads {
    * matching keys.
    */
   supersedeAll(cache: string, { prefix = '', tags }: { prefix?: string | undefined; tags?: readonly string[] }): void {
-    const start = keyIdOf({ cache, key: prefix })
-    for (const { id, flight, lease } of this.#keys.values()) {
-      if (!id.startsWith(start)) continue
+    for (const { key, flight, lease } of this.#caches.get(cache)?.values() ?? []) {
+      if (!key.startsWith(prefix)) continue
       if (tags === undefined) lease?.requireCheck()
       if (tags === undefined || flight?.tags.some((tag) => tags.includes(tag))) flight?.supersede()
     }
   }
 
   /** Marks the load of a key as outdated, because the key is being written or deleted. */
-  supersede(key: KeyOfCache): void {
-    // Fast path: usually no load is in flight, so avoid building the ID.
-    const readers = this.#keys.size > 0 ? this.#keys.get(keyIdOf(key)) : undefined
+  supersede({ cache, key }: KeyOfCache): void {
+    const keys = this.#caches.get(cache)
+    // Fast path: usually no load is in flight, so avoid hashing the key.
+    const readers = keys !== undefined && keys.size > 0 ? keys.get(key) : undefined
     readers?.flight?.supersede()
     readers?.lease?.requireCheck()
   }
@@ -288,9 +300,8 @@ export class Loads {
 
   /** Returns the results of the background reloads that are in flight. */
   backgroundResults(): Promise<LoadResult>[] {
-    return [...this.#keys.values()].flatMap(({ flight }) =>
-      flight?.isInBackground && !flight.hasEnded ? flight.resultFor(0) : [],
-    )
+    const all = [...this.#caches.values()].flatMap((keys) => [...keys.values()])
+    return all.flatMap(({ flight }) => (flight?.isInBackground && !flight.hasEnded ? flight.resultFor(0) : []))
   }
 
   /** Moves the recorded failures `ms` milliseconds into the past. */
