@@ -23,16 +23,18 @@ const app = Fastify()
 let nextNewId = products
 
 await readManyShapes()
-await fill(sessions, 'session', users, loaderOf(smallBytes))
-await fill(catalog, 'teaser', products, loaderOf(smallBytes))
-for (const [page, { settingsBytes, productBytes, newTeasers }] of Object.entries(pages)) {
-  const [loadSmall, loadSettings, loadProduct] = [smallBytes, settingsBytes, productBytes].map(loaderOf)
+for (const [page, { settingsBytes, productBytes, newTeasers, hasDates }] of Object.entries(pages)) {
+  const sizes = [smallBytes, settingsBytes, productBytes]
+  const [loadSmall, loadSettings, loadProduct] = sizes.map((bytes) => loaderOf(bytes, hasDates))
+  const [sessionKind, teaserKind] = [`${page}-session`, `${page}-teaser`]
   const teaserId = () => (Math.random() < newTeasers ? nextNewId++ : popularId())
+  await fill(sessions, sessionKind, users, loadSmall)
+  await fill(catalog, teaserKind, products, loadSmall)
   await fill(catalog, page, products, loadProduct)
   app.get(`/${page}`, async () => {
     const key = `${process.pid}:${page}:${popularId()}`
-    const keys = Array.from({ length: teasers }, () => `${process.pid}:teaser:${teaserId()}`)
-    const session = await sessions.read(`${process.pid}:session:${Math.floor(Math.random() * users)}`, loadSmall)
+    const keys = Array.from({ length: teasers }, () => `${process.pid}:${teaserKind}:${teaserId()}`)
+    const session = await sessions.read(`${process.pid}:${sessionKind}:${Math.floor(Math.random() * users)}`, loadSmall)
     const [settings, product, related] = await Promise.all([
       catalog.read(`${process.pid}:${page}:settings`, loadSettings),
       catalog.read(key, loadProduct),
@@ -60,8 +62,9 @@ async function fill(cache, kind, count, load) {
     await Promise.all(Array.from({ length: 100 }, (_, at) => read(from + at)))
 }
 
-function loaderOf(bytes) {
-  const rows = rowsOf(bytes)
+/** Redis clients return a date as a string, whereas Ringhold restores it. */
+function loaderOf(bytes, hasDates) {
+  const rows = rowsOf(bytes).map((row) => (hasDates ? { ...row, updatedAt: new Date(row.updatedAt) } : row))
   return (key) => sleep(queryMs, { key, rows })
 }
 

@@ -17,14 +17,22 @@ import { requestPages } from './load.js'
 const usage = `npm run bench -- web-service [options]
 
   --only <client,…>     ${Object.keys(clients).join(', ')}
-  --page <name>         mixed, small or misses; default: all
+  --page <name>         mixed, large, dates, small or misses; default: all
   --rounds <number>     default: 15
   --seconds <number>    for each client and page in a round; default: 0.5
-  --warm-up <seconds>   for each client and page; default: 6`
+  --warm-up <seconds>   for each client and page; default: 25, after which V8 has compiled Ringhold's code`
 
 /** `newTeasers` is the share of the ten teasers that were never read before. A page has 13 reads. */
 const allPages = {
   mixed: { title: 'mixed values', newTeasers: 0, settingsBytes: 20_000, productBytes: 5_000 },
+  large: { title: 'one value of 100 kB', newTeasers: 0, settingsBytes: 100_000, productBytes: 5_000 },
+  dates: {
+    title: 'mixed values with dates',
+    newTeasers: 0,
+    settingsBytes: 20_000,
+    productBytes: 5_000,
+    hasDates: true,
+  },
   small: { title: 'small values', newTeasers: 0, settingsBytes: 500, productBytes: 500 },
   misses: { title: 'small values, 10 % misses', newTeasers: 0.13, settingsBytes: 500, productBytes: 500 },
 }
@@ -59,7 +67,7 @@ console.log('A ratio compares the rates of the same round. It is the median of t
 process.exit()
 
 function readOptions() {
-  const numbers = { rounds: 15, seconds: 0.5, 'warm-up': 6 }
+  const numbers = { rounds: 15, seconds: 0.5, 'warm-up': 25 }
   const names = ['only', 'page', ...Object.keys(numbers)]
   const given = optionsOf(usage, Object.fromEntries(names.map((name) => [name, { type: 'string' }])))
   const only = [...new Set(given.only?.split(',') ?? Object.keys(clients))]

@@ -213,8 +213,8 @@ export class Ringhold extends CacheClass {
    * Rejects new calls, ends all subscriptions, waits up to `timeoutMs` (default: 5,000) for the calls in flight, and
    * closes all connections. It aborts the signals of `withLock` jobs. A job, a loader or an `update` function that is
    * running can still make calls, also through a mutex or a promise queue. They reject only in a callback that has an
-   * unrelated async context, such as the listener of an event that other code emits. The default timeout starts after
-   * a burst's writes.
+   * unrelated async context, such as an event listener or a queue's worker that other code has started. The default
+   * timeout starts after a burst's writes.
    */
   async close({ timeoutMs }: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
     if (timeoutMs === undefined) return this.#engine.close(closeTimeoutMs, true)

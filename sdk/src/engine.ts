@@ -19,6 +19,7 @@ import type { FleetIdentity } from './fleet/identity.ts'
 import type { Routes } from './fleet/router.ts'
 import { RoutingChoice } from './fleet/routing-choice.ts'
 import { connectRetryMs, TopologyRefresher } from './fleet/topology-refresher.ts'
+import { type HotValueStats, HotValues } from './near-cache/hot-values.ts'
 import { type NearCacheStats, NearCaches } from './near-cache/near-caches.ts'
 import type { Settings } from './options.ts'
 import { defaultLimits, type Limits, RingholdError, selfChecks, type Topology } from './protocol/index.ts'
@@ -63,6 +64,7 @@ export interface EngineStats extends Readonly<Counters> {
   readonly misses: number
   /** The counters of the near caches. Near cache hits are not counted in `requests`. */
   readonly nearCache: NearCacheStats
+  readonly hotValues: HotValueStats
   /** Statistics for each node, keyed by node name. */
   readonly nodes: Readonly<Record<string, NodeStats>>
 }
@@ -107,6 +109,7 @@ export class Engine implements CallsHost {
   readonly lookups: NameLookups | undefined
   readonly tls: TlsSource | undefined
   readonly near: NearCaches
+  readonly hot: HotValues
   readonly refresher: TopologyRefresher
   readonly calls: Calls
   /** A random client ID, which lets a node recognize that several connections belong to the same client. */
@@ -130,6 +133,7 @@ export class Engine implements CallsHost {
     this.limits = { ...defaultLimits, valueBytesMax: settings.valueBytesMax }
     const hashOf = (key: string) => hash32(key, this.fleet.routes?.ring.seed ?? 0)
     this.near = new NearCaches(runtime, hashOf, decodeShared)
+    this.hot = new HotValues(settings.hotValuesBytesMax)
     const { seeds, addressMap, connectTimeoutMs, checkIntervalMs } = settings
     const probe = () => this.refresher.refresh()
     this.availability = new Availability({ runtime, probe, onAway: (isAway) => this.#onAway(isAway) })
@@ -258,6 +262,7 @@ export class Engine implements CallsHost {
       hits: this.reads.hits,
       misses: this.reads.misses,
       nearCache: this.near.stats(),
+      hotValues: this.hot.stats(),
       nodes: this.fleet.stats(),
     }
   }
@@ -282,6 +287,7 @@ export class Engine implements CallsHost {
     this.calls.backlog.destroy()
     this.deadlines.expireAll()
     this.calls.wholeCalls.stopWaiting()
+    this.hot.close()
     await this.fleet.destroy()
     selfChecks.listeners.delete(this.#reportBug)
     this.events.emit('close')

@@ -39,6 +39,7 @@ export type { NodeStats, Routing } from './fleet/fleet.ts'
 export type { KeysOptions, ListOptions } from './listing.ts'
 export type { LoadContext, LoadedValues, LoadOptions, WrapOptions } from './loading/get-or-set.ts'
 export type { LockContext, LockOptions, LockResult } from './locking/with-lock.ts'
+export type { HotValueStats } from './near-cache/hot-values.ts'
 export type { NearCacheStats } from './near-cache/near-caches.ts'
 export type { RingholdOptions } from './options.ts'
 export {

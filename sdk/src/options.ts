@@ -110,6 +110,12 @@ export interface RingholdOptions {
    */
   readonly valueBytesMax?: number | undefined
   /**
+   * The estimated heap in bytes that the client may use for the values that it reads most often. It still asks a node
+   * on every read, but need not receive and parse an unchanged value again. Set 0 to keep none. Default: 25,165,824
+   * (24 MiB).
+   */
+  readonly hotValuesBytesMax?: number | undefined
+  /**
    * Treats an unreachable fleet as a miss: reads return undefined, writes report that nothing was stored, and
    * `connect()` resolves and keeps trying. Suppressed failures are counted in `stats().failedOpen` and emitted as
    * `error`. Invalid arguments still reject. Caches and calls can override this. Default: false.
@@ -158,6 +164,7 @@ export interface Settings {
   readonly awakeUs: number
   readonly clientName: string | undefined
   readonly valueBytesMax: number
+  readonly hotValuesBytesMax: number
   readonly failOpen: boolean
   readonly ttlMs: number | undefined
   readonly nearCache: NearCacheOptions | undefined
@@ -187,6 +194,7 @@ const numbers: Readonly<Record<NumberName, { readonly default: number; readonly 
     inFlightBytesMax: { default: 67_108_864, max: 2 ** 40 },
     awakeUs: { default: 100, min: 0, max: 1_000 },
     valueBytesMax: { default: defaultLimits.valueBytesMax, max: 2 ** 30 },
+    hotValuesBytesMax: { default: 25_165_824, min: 0, max: 2 ** 40 },
   }
 
 export const clientOptionNames = new Set<string>([
@@ -257,6 +265,7 @@ export function settingsOf(options: RingholdOptions): Settings {
     explicitLimits: { calls: options.inFlightMax !== undefined, bytes: options.inFlightBytesMax !== undefined },
     awakeUs: numberOf(options, 'awakeUs'),
     valueBytesMax: numberOf(options, 'valueBytesMax'),
+    hotValuesBytesMax: numberOf(options, 'hotValuesBytesMax'),
     failOpen,
     ttlMs,
     nearCache: options.nearCache,

@@ -124,7 +124,7 @@ export function decodersFor(
     try {
       const value = decodeHit(hit, codec)
       // A schema may transform its input in place, so it gets a copy of the frozen object that a near cache shares.
-      const isShared = hasSchema && typeof value === 'object' && 'decoded' in hit && value === hit.decoded
+      const isShared = hasSchema && typeof value === 'object' && 'decoded' in hit && Object.isFrozen(value)
       return isShared ? structuredClone(value) : value
     } catch (error) {
       report(error as RingholdError)

@@ -2,6 +2,7 @@
 import t, { test } from '#tap'
 import { seed } from '../seed.ts'
 import { seedsFrom } from '../sim/plans.ts'
+import { checking } from '../sim/sdk/application.ts'
 import { runOutages } from '../sim/sdk/outages.ts'
 import { planOf } from '../sim/sdk/plan.ts'
 import { runPlan } from '../sim/sdk/run.ts'
@@ -24,8 +25,9 @@ for (const each of seedsFrom(first, outagePlans))
     t.strictSame((await runOutages(each)).oracle.breaches, [], `SIM_SEED=${each} npm test -- sim/sdk/outages`)
   })
 
-for (const each of seedsFrom(first, faultPlans))
-  test(`a near cache with ttlMs 0 passes the checks of plain reads with seed ${each}`, async (t) => {
-    const { oracle } = await (each % 3 === 0 ? runPlan(planOf(each), true) : runOutages(each, true))
-    t.strictSame(oracle.breaches, [], `SEED=${seed}`)
-  })
+for (const [name, checks] of Object.entries(checking))
+  for (const each of seedsFrom(first, faultPlans))
+    test(`a client with ${name} passes the checks of plain reads with seed ${each}`, async (t) => {
+      const { oracle } = await (each % 3 === 0 ? runPlan(planOf(each), checks) : runOutages(each, checks))
+      t.strictSame(oracle.breaches, [], `SEED=${seed}`)
+    })

@@ -38,6 +38,7 @@ test('every option has its documented default', async (t) => {
     hasDefaultConnectTimeout: true,
     explicitLimits: { calls: false, bytes: false },
     hedgeAfterMs: 50,
+    hotValuesBytesMax: 25_165_824,
     connectTimeoutMs: 1000,
     checkIntervalMs: 5000,
     token: undefined,

@@ -65,12 +65,17 @@ export function enter({ target, loads }: LoadingCache, key: string, storedKey: s
   return { key, command, reader: loads.enter(command), found: undefined }
 }
 
-/** Returns the get for a key. Among a client's concurrent reads of the key, the first one also requests the lease. */
+/**
+ * Returns the get for a key. Among a client's concurrent reads of the key, the first one also requests the lease. The
+ * read of a hot value does not, because it will almost certainly hit.
+ */
 export function readOf(context: LoadingCache, settings: LoadSettings, { command, reader }: RequestedKey): GetCommand {
   const { cache, key } = command
-  const { engine, near, loads } = context
-  if (loads.needsLease(reader)) loads.addLease(reader, new ReadLease(engine, command, loadMsOf(settings)))
-  return { type: 'get', cache, key, isWhole: true, watch: near?.watch(key), leasing: reader.lease }
+  const { engine, near, hot, loads } = context
+  const check = hot?.checkOf(cache, key)
+  if (check === undefined && loads.needsLease(reader))
+    loads.addLease(reader, new ReadLease(engine, command, loadMsOf(settings)))
+  return { type: 'get', cache, key, isWhole: true, watch: check ?? near?.watch(key), leasing: reader.lease }
 }
 
 export function leave({ loads }: LoadingCache, { reader, found }: RequestedKey): void {
@@ -142,7 +147,7 @@ export function decodersOf(context: LoadingCache): Decoders {
 function newDecoders(context: LoadingCache): Decoders {
   const local = newDecoder(context)
   const onError = (error: unknown) => readFailed(context.engine, error)
-  const decoders = { local, remote: { ...(context.near?.caching(local) ?? local), onError } }
+  const decoders = { local, remote: { ...((context.near ?? context.hot)?.caching(local) ?? local), onError } }
   decodersByCache.set(context, decoders)
   return decoders
 }

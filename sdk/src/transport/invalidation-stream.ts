@@ -39,7 +39,8 @@ export class InvalidationStream {
    */
   lastGapAt = 0
   readonly #near: InvalidationListener
-  readonly #poll: (id: number) => void
+  /** It is dropped at the end, so that the values which name this stream do not keep its connection in memory. */
+  #poll: ((id: number) => void) | undefined
   /** The name of the node, from the handshake until the connection ends. */
   #node: string | undefined
   #number = 0
@@ -85,7 +86,7 @@ export class InvalidationStream {
     if (nowMs - this.#confirmedMs <= pollAfterMs || (this.#isPolling && nowMs - this.#polledMs <= staleMsMax)) return
     this.#isPolling = true
     this.#polledMs = nowMs
-    this.#poll(++this.#id)
+    this.#poll?.(++this.#id)
   }
 
   take({ number, hash, cache, tags, id }: News): void {
@@ -105,7 +106,7 @@ export class InvalidationStream {
    * again without revalidation.
    */
   end(): void {
-    this.#node = undefined
+    this.#node = this.#poll = undefined
     this.lastGapAt = Number.POSITIVE_INFINITY
   }
 }

@@ -5,6 +5,7 @@ import { tagHash } from '#node/store/tag-log.js'
 import { Cache } from '#sdk/cache.js'
 import { type ClientState, clientStateOf } from '#sdk/client-state.js'
 import { Engine } from '#sdk/engine.js'
+import { HotValues } from '#sdk/near-cache/hot-values.js'
 import { type RingholdOptions, settingsOf } from '#sdk/options.js'
 import { encodeTag, problemOf, RingholdError, type Topology } from '#sdk/protocol/index.js'
 import { type ConnectionHost, openConnection } from '#sdk/transport/connection.js'
@@ -18,6 +19,17 @@ import { lend, TcpConnection, type TcpWorld } from './tcp.ts'
 export interface ApplicationWorld extends TcpWorld {
   portOf(node: SimNode): ClientPort
 }
+
+export interface ApplicationOptions extends Partial<RingholdOptions> {
+  /** Whether every value is hot after its second read, however small it is. */
+  readonly isEager?: boolean
+}
+
+/** The options of clients that send the versions of their values, and must still pass the checks of plain reads. */
+export const checking = {
+  'a near cache that is never stale': { nearCache: { ttlMs: 0 } },
+  'hot values': { nearCache: undefined, isEager: true },
+} as const satisfies Record<string, ApplicationOptions>
 
 export class Application {
   readonly name: string
@@ -37,7 +49,7 @@ export class Application {
   readonly #random: Random
   #topology: Topology | undefined
 
-  constructor(world: ApplicationWorld, name: string, options: Partial<RingholdOptions>) {
+  constructor(world: ApplicationWorld, name: string, { isEager, ...options }: ApplicationOptions) {
     const { seed } = world.plan
     this.name = name
     this.#world = world
@@ -53,6 +65,8 @@ export class Application {
     // A busy wait would never end, because no virtual time passes during it.
     const settings = settingsOf({ nodes: world.seedNames.map(clientUrlOf), awakeUs: 0, ...options })
     this.engine = new Engine(settings, { runtime, openConnection: (given) => openConnection(given, host) })
+    if (isEager)
+      Object.assign(this.engine, { hot: new HotValues(settings.hotValuesBytesMax, { bytesMin: 0, reads: 2 }) })
     this.state = clientStateOf(this.engine)
     this.cache = new Cache(this.state, settings.cache, { nearCache: settings.nearCache })
   }

@@ -1,12 +1,12 @@
 /** Real clients load missing keys, 3 ms from the nodes. SIM_COUNT=N runs that many rounds of the random calls. */
 
 import { Cache } from '#sdk/cache.js'
-import type { RingholdOptions, SetOptions } from '#sdk/index.js'
+import type { SetOptions } from '#sdk/index.js'
 import { keyed } from '#support/keyed.ts'
 import { type Test, test } from '#tap'
 import { clientUrlOf } from '../replication/sim-node.ts'
 import { streamOf } from '../replication/streams.ts'
-import type { Application } from './application.ts'
+import type { Application, ApplicationOptions } from './application.ts'
 import { type SdkWorld, simulate } from './sdk-world.ts'
 
 const roundTripMs = 6
@@ -17,7 +17,8 @@ const routings = {
   forwarded: { routing: 'forwarded', nodes: clientUrlOf('node-1') },
   'with a near cache': { nearCache: {} },
   'with a near cache that checks every read': { nearCache: { ttlMs: 0 } },
-} as const satisfies Record<string, Partial<RingholdOptions>>
+  'with hot values': { isEager: true },
+} as const satisfies Record<string, ApplicationOptions>
 
 /** A data source that records its queries. */
 function sourceIn({ time }: SdkWorld, queryMs = 20) {
@@ -38,7 +39,7 @@ function newKey({ engine }: Application, owner = 'node-2'): string {
 }
 
 /** Returns a client that has opened its streams. */
-async function connect(world: SdkWorld, options: Partial<RingholdOptions> = {}): Promise<Application> {
+async function connect(world: SdkWorld, options: ApplicationOptions = {}): Promise<Application> {
   const client = await world.connect(options)
   await client.cache.getMany([newKey(client), newKey(client, 'node-1')])
   return client

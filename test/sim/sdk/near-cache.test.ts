@@ -2,6 +2,7 @@
 
 import { Doorkeeper, generationKeysMax } from '#sdk/near-cache/doorkeeper.js'
 import { test } from '#tap'
+import { checking } from './application.ts'
 import { runOutages } from './outages.ts'
 import { simulate } from './sdk-world.ts'
 
@@ -99,7 +100,7 @@ test('with ttlMs 0, every read gives the result of a plain read, and shares an u
 })
 
 test('with ttlMs 0, no removed value is served around an outage', async (t) => {
-  const { oracle, applications } = await runOutages(3, true)
+  const { oracle, applications } = await runOutages(3, checking['a near cache that is never stale'])
   t.strictSame(oracle.breaches, [])
   t.ok(applications.some(({ engine }) => engine.stats().nearCache.unchanged > 0))
 })

@@ -9,7 +9,7 @@
  */
 import { staleMsMax } from '#sdk/transport/invalidation-stream.js'
 import { between, oneOf, type Random, streamOf } from '../replication/streams.ts'
-import type { Application } from './application.ts'
+import type { Application, ApplicationOptions } from './application.ts'
 import { type SdkWorld, simulate } from './sdk-world.ts'
 
 /** How soon after an outage a client must have emptied its queue, if the nodes have kept running. */
@@ -24,8 +24,8 @@ interface Row {
   floor: number
 }
 
-/** With `isChecked`, all clients have a near cache with `ttlMs: 0`, which gets no second. */
-export function runOutages(seed: number, isChecked = false): Promise<SdkWorld> {
+/** All clients get the options in `checks`, which come from `checking`. Their reads may then not lag by a second. */
+export function runOutages(seed: number, checks?: ApplicationOptions): Promise<SdkWorld> {
   const random = streamOf(seed, 'outages')
   const latencyMs = oneOf(random, [
     [0.1, 0.5],
@@ -33,7 +33,7 @@ export function runOutages(seed: number, isChecked = false): Promise<SdkWorld> {
     [1, 20],
   ] as const)
   return simulate({ seed, nodes: 1 + (seed % 3), copies: 2, latencyMs }, (world) =>
-    world.time.until(new Shop(world, random, isChecked).run()),
+    world.time.until(new Shop(world, random, checks).run()),
   )
 }
 
@@ -41,11 +41,11 @@ class Shop {
   readonly #world: SdkWorld
   readonly #random: Random
   readonly #rows: Row[] = []
-  readonly #isChecked: boolean
+  readonly #checks: ApplicationOptions | undefined
   #isOpen = true
 
-  constructor(world: SdkWorld, random: Random, isChecked: boolean) {
-    this.#isChecked = isChecked
+  constructor(world: SdkWorld, random: Random, checks: ApplicationOptions | undefined) {
+    this.#checks = checks
     this.#world = world
     this.#random = random
   }
@@ -53,7 +53,7 @@ class Shop {
   async run(): Promise<void> {
     const [world, random] = [this.#world, this.#random]
     for (const own of [{ nearCache: {} }, {}, { routing: 'forwarded' }] as const) {
-      const options = this.#isChecked ? { ...own, nearCache: { ttlMs: 0 } } : own
+      const options = { ...own, ...this.#checks }
       const owner = await world.connect({ ...options, failOpen: true, timeoutMs: oneOf(random, [500, 2_000, 6_000]) })
       for (let at = 0; at < 5; at++)
         this.#rows.push({ key: `${owner.name}:${at}`, owner, value: 0, ownFloor: 0, floor: 0 })
@@ -121,7 +121,7 @@ class Shop {
     row.ownFloor = value
     void (async () => {
       while (engine.calls.lateDeletes.size > 0) await this.#world.time.sleep(50)
-      if (!this.#isChecked) await this.#world.time.sleep(staleMsMax)
+      if (this.#checks === undefined) await this.#world.time.sleep(staleMsMax)
       row.floor = Math.max(row.floor, value)
     })()
     if (this.#random() < 0.3) await this.#timed(owner, () => cache.set(key, value, { tags: [key] }))

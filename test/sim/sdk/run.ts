@@ -6,7 +6,7 @@
  */
 import { nameOf } from '../replication/chaos.ts'
 import { between, integerBetween, oneOf, type Random, type Range, streamOf } from '../replication/streams.ts'
-import type { Application } from './application.ts'
+import type { Application, ApplicationOptions } from './application.ts'
 import { Calls } from './calls.ts'
 import { LoadedKey } from './loaded-key.ts'
 import { OwnedKey, type StepName } from './owned-key.ts'
@@ -27,12 +27,11 @@ const mixes: readonly (readonly (StepName | 'get')[])[] = [
   ['set', 'set ifAbsent', 'increment', 'getAndTouch', 'take', 'delete', 'delete failOpen', 'get', 'get'],
 ]
 
-/** With `isChecked`, all clients have a near cache with `ttlMs: 0`, and must pass the checks of plain reads. */
-export function runPlan(plan: SdkPlan, isChecked = false): Promise<SdkWorld> {
+/** All clients get the options in `checks`, which come from `checking`. */
+export function runPlan(plan: SdkPlan, checks?: ApplicationOptions): Promise<SdkWorld> {
   return simulate(plan, async (world) => {
     const options = [{ nearCache: {} }, { streams: plan.streams }, { routing: 'forwarded' as const }]
-    for (const each of options)
-      await world.time.until(world.connect(isChecked ? { ...each, nearCache: { ttlMs: 0 } } : each))
+    for (const each of options) await world.time.until(world.connect({ ...each, ...checks }))
     for (const [number, faults] of plan.rounds.entries())
       if (world.oracle.breaches.length === 0) await world.time.until(new Round(world, number, faults, plan).run())
     for (const { engine } of world.applications) {

@@ -1,12 +1,11 @@
 /** A simulated fleet (../replication/world.ts) whose nodes have client ports, and the real clients that use them. */
 import { type RingholdError, selfChecks } from '@ringhold/sdk/internal/protocol'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
-import type { RingholdOptions } from '#sdk/options.js'
 import { findDivergence } from '../replication/convergence.ts'
 import type { Plan } from '../replication/plan.ts'
 import type { SimNode } from '../replication/sim-node.ts'
 import { World } from '../replication/world.ts'
-import { Application, type ApplicationWorld } from './application.ts'
+import { Application, type ApplicationOptions, type ApplicationWorld } from './application.ts'
 import { ClientPort } from './client-port.ts'
 import { VirtualTime } from './virtual-time.ts'
 
@@ -72,7 +71,7 @@ export class SdkWorld extends World implements ApplicationWorld {
   }
 
   /** Starts a process with a client, and resolves when that has its topology. */
-  async connect(options: Partial<RingholdOptions> = {}): Promise<Application> {
+  async connect(options: ApplicationOptions = {}): Promise<Application> {
     const application = new Application(this, `client-${this.applications.length + 1}`, options)
     this.applications.push(application)
     await application.engine.connect()

@@ -1,9 +1,8 @@
 /** An invalidation has failed open and waits for its retry, while the nodes still have the entries that it covers. */
 
 import type { Cache } from '#sdk/cache.js'
-import type { RingholdOptions } from '#sdk/options.js'
 import { test } from '#tap'
-import type { Application } from './application.ts'
+import { type Application, type ApplicationOptions, checking } from './application.ts'
 import { failed, offer } from './open-load.ts'
 import { simulate } from './sdk-world.ts'
 
@@ -21,7 +20,7 @@ test('while an invalidation waits', async (t) => {
     const scenario = (
       title: string,
       run: (st: typeof t, client: Application, cache: Cache) => Promise<void>,
-      options: Partial<RingholdOptions> = {},
+      options: ApplicationOptions = {},
     ) =>
       t.test(title, async (t) => {
         const client = await time.until(world.connect({ ...options, cache: `cache-${world.applications.length}` }))
@@ -29,7 +28,7 @@ test('while an invalidation waits', async (t) => {
         await time.until(client.engine.destroy())
       })
 
-    for (const options of [{}, { nearCache: {} }, { nearCache: { ttlMs: 0 } }, { routing: 'forwarded' }] as const) {
+    for (const options of [{}, { nearCache: {} }, ...Object.values(checking), { routing: 'forwarded' }] as const) {
       await scenario(
         `reads miss the covered entries at once, and find the others (${JSON.stringify(options)})`,
         async (t, client, cache) => {

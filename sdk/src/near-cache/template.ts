@@ -1,0 +1,175 @@
+/**
+ * A template makes private copies of a decoded value, five to thirty times as fast as parsing it again. It covers plain
+ * objects, arrays, dates and primitives. Copies share their strings, which are immutable.
+ */
+import { Buffer } from 'node:buffer'
+import type { Copyable, Fields, Shape, Shapes } from './shapes.ts'
+
+/** A value that is nested more deeply gets no template. */
+export const templateDepthMax = 64
+
+/** The sizes on V8's heap, with pointers of 8 bytes. An object and an array include their template. */
+const slotBytes = 8
+const objectBytes = 64
+const arrayBytes = 80
+const boxBytes = 16
+const dateBytes = 48
+/** The costs of a shape and of each name beyond its characters, also in V8's hidden classes or dictionaries. */
+const shapeBytes = 192
+const nameBytes = 96
+
+class ObjectTemplate implements Copyable {
+  readonly shape: Shape
+  readonly fields: Fields
+
+  constructor(shape: Shape, fields: Fields) {
+    this.shape = shape
+    this.fields = fields
+  }
+
+  copy(): object {
+    const { compiled } = this.shape
+    return compiled === undefined ? this.shape.copyByLoop(this.fields) : compiled(this.fields)
+  }
+}
+
+/** An array of primitives. */
+class FlatTemplate implements Copyable {
+  readonly items: readonly unknown[]
+
+  constructor(items: readonly unknown[]) {
+    this.items = items
+  }
+
+  copy(): unknown[] {
+    return this.items.slice()
+  }
+}
+
+class ArrayTemplate implements Copyable {
+  readonly items: readonly unknown[]
+
+  constructor(items: readonly unknown[]) {
+    this.items = items
+  }
+
+  copy(): unknown[] {
+    const copy = this.items.slice()
+    for (let at = 0; at < copy.length; at++) {
+      const item = copy[at]
+      if (typeof item === 'object' && item !== null) copy[at] = (item as Copyable).copy()
+    }
+    return copy
+  }
+}
+
+class DateTemplate implements Copyable {
+  readonly ms: number
+
+  constructor(ms: number) {
+    this.ms = ms
+  }
+
+  copy(): Date {
+    return new Date(this.ms)
+  }
+}
+
+/** A template, and an estimate of the heap that it takes. */
+export interface Sized {
+  readonly template: Copyable
+  readonly bytes: number
+}
+
+/**
+ * Turns a freshly decoded value into a template, which reuses its objects and arrays. Returns undefined if the value
+ * has a member of another kind, is too deep, or would take more than `bytesMax`.
+ */
+export function templateOf(value: unknown, shapes: Shapes, bytesMax: number): Sized | undefined {
+  const builder = new Builder(shapes, bytesMax)
+  // As the only item of an array, a primitive needs no case of its own.
+  const [member] = builder.itemsOf([value], 0) ?? []
+  if (member === undefined) return undefined
+  const isNested = typeof member === 'object' && member !== null
+  return { template: isNested ? (member as Copyable) : { copy: () => member }, bytes: builder.bytes }
+}
+
+class Builder {
+  bytes = 0
+  readonly #shapes: Shapes
+  readonly #bytesMax: number
+  /** The shapes whose names have been counted. */
+  readonly #counted = new Set<Shape>()
+
+  constructor(shapes: Shapes, bytesMax: number) {
+    this.#shapes = shapes
+    this.#bytesMax = bytesMax
+  }
+
+  /** Replaces the nested items of an array with their templates, and returns the array. */
+  itemsOf(items: unknown[], depth: number): unknown[] | undefined {
+    this.bytes += arrayBytes + slotBytes * items.length
+    let boxes = 0
+    let isNumeric = true
+    for (let at = 0; at < items.length; at++) {
+      const item = items[at]
+      if (typeof item === 'number') {
+        boxes += bytesOf(item)
+        continue
+      }
+      isNumeric = false
+      if (typeof item !== 'object' || item === null) this.bytes += bytesOf(item)
+      else {
+        items[at] = this.#templateOf(item, depth + 1)
+        if (items[at] === undefined) return undefined
+      }
+    }
+    // V8 stores an array of only numbers without a box for each.
+    if (!isNumeric) this.bytes += boxes
+    return this.bytes > this.#bytesMax ? undefined : items
+  }
+
+  #templateOf(value: object, depth: number): Copyable | undefined {
+    if (depth > templateDepthMax || this.bytes > this.#bytesMax) return undefined
+    if (Array.isArray(value)) {
+      const isFlat = value.every((item) => typeof item !== 'object' || item === null)
+      const items = this.itemsOf(value, depth)
+      return items && (isFlat ? new FlatTemplate(items) : new ArrayTemplate(items))
+    }
+    if (Object.getPrototypeOf(value) === Object.prototype)
+      return this.#objectOf(value as Record<string, unknown>, depth)
+    this.bytes += dateBytes
+    return value instanceof Date ? new DateTemplate(value.getTime()) : undefined
+  }
+
+  #objectOf(fields: Record<string, unknown>, depth: number): Copyable | undefined {
+    const names = Object.keys(fields)
+    const nested: string[] = []
+    this.bytes += objectBytes + slotBytes * names.length
+    for (const name of names) {
+      const member = fields[name]
+      if (typeof member !== 'object' || member === null) this.bytes += bytesOf(member)
+      else {
+        fields[name] = this.#templateOf(member, depth + 1)
+        if (fields[name] === undefined) return undefined
+        nested.push(name)
+      }
+    }
+    const shape = this.#shapes.of(names, nested)
+    if (!this.#counted.has(shape)) {
+      this.#counted.add(shape)
+      this.bytes += shapeBytes
+      for (const name of names) this.bytes += nameBytes + bytesOf(name)
+    }
+    return new ObjectTemplate(shape, fields)
+  }
+}
+
+/** Estimates the heap that a primitive takes beside the slot that holds it. */
+export function bytesOf(primitive: unknown): number {
+  if (typeof primitive === 'number') return (primitive | 0) === primitive ? 0 : boxBytes
+  if (typeof primitive === 'bigint') return boxBytes + slotBytes + (primitive.toString(16).length >> 1)
+  if (typeof primitive !== 'string') return 0
+  const { length } = primitive
+  return boxBytes + slotBytes / 2 + (Buffer.byteLength(primitive) === length ? length : 2 * length)
+}

@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict'
+import { inspect } from 'node:util'
+
+/**
+ * Throws unless each copy is deeply equal to the expected value, has its order of fields, and can be changed. No object
+ * may occur twice in the copies, nor be in `seen`, to which they are added.
+ */
+export function assertPrivateCopies(copies: readonly unknown[], expected: unknown, seen = new Set<object>()): void {
+  const textOf = (value: unknown) => inspect(value, { depth: null, maxArrayLength: null, maxStringLength: null })
+  const visit = (value: unknown): void => {
+    if (typeof value !== 'object' || value === null) return
+    assert.ok(!seen.has(value), 'two results share an object')
+    assert.ok(Object.isExtensible(value), 'a result is frozen')
+    seen.add(value)
+    for (const member of Object.values(value)) visit(member)
+  }
+  for (const copy of copies) {
+    assert.deepEqual(copy, expected)
+    assert.equal(textOf(copy), textOf(expected))
+    visit(copy)
+  }
+}
+
+/** Changes every object, array and date in a value, as a careless caller might. */
+export function damage(value: unknown): void {
+  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return
+  for (const member of Object.values(value)) damage(member)
+  if (value instanceof Date) value.setTime(7)
+  else if (Array.isArray(value)) value.unshift('damaged')
+  else Object.assign(value, { damaged: true })
+}
