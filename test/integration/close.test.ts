@@ -211,6 +211,28 @@ test('while a client closes, a job of a queue can make calls in the context of t
   t.strictSame(await Promise.all([loading, closing]), [1, undefined])
 })
 
+test('while a client closes, code that a loader awaits can make calls from another async context', async (t) => {
+  const [client, other] = [await Ringhold.connect(await optionsOf()), await Ringhold.connect(await optionsOf())]
+  t.teardown(() => other.close())
+  const { open, opened } = gate()
+  let running = 0
+  const work = async () => {
+    running++
+    await opened
+    return (await client.get('absent')) ?? 1
+  }
+  const begun = work()
+  const calls = [
+    client.getOrSet('bound', AsyncLocalStorage.bind(work)),
+    client.getOrSet('begun earlier', () => ++running && begun),
+    client.getOrSet('two clients', () => other.getOrSet('inner', () => later(0).then(work))),
+  ]
+  await until(() => running === 4, 'the loaders')
+  const closing = client.close({ timeoutMs: patienceMs })
+  open()
+  t.strictSame(await Promise.all([...calls, closing]), [1, 1, 1, undefined])
+})
+
 test("while a client closes, a loader's listener is rejected if other code emits its event", async (t) => {
   const client = await Ringhold.connect(await optionsOf())
   const events = new EventEmitter()
