@@ -24,7 +24,7 @@ export class ControlServer {
   listen(path: string): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#server.once('error', reject)
-      this.#server.listen(path, () => {
+      this.#server.listen({ path, exclusive: true }, () => {
         if (process.platform !== 'win32') chmodSync(path, 0o600)
         resolve()
       })

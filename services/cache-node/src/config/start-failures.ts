@@ -48,6 +48,12 @@ const temporaryReadCodes = new Set([
 /** The error codes of `listen()` that are permanent, so that trying again would not help. */
 const permanentListenCodes = new Set(['EACCES', 'EPERM', 'EAFNOSUPPORT', 'EINVAL', 'ERR_ACCESS_DENIED'])
 
+/** The advice for a worker of `node:cluster`, which a process manager has started with the same ports as the others. */
+const clusterAdvice =
+  "Nodes cannot share a port, as they would in a process manager's cluster mode. To run several nodes on one machine, " +
+  'give each its own RINGHOLD_NAME, RINGHOLD_PORT, RINGHOLD_PEER_PORT and, if set, RINGHOLD_RESP_PORT, and list their ' +
+  'peer ports in RINGHOLD_SEEDS.'
+
 /** Returns the exit code of a node process that failed with the given error. */
 export function exitCodeOf(error: unknown): 1 | 2 {
   const isBadConfig = error instanceof RingholdError && error.code === 'RINGHOLD_BAD_CONFIG'
@@ -65,7 +71,8 @@ export function listenFailure({ host, port, variable }: ListenAddress, cause: un
   const code = codeOf(cause)
   if (code === 'EADDRINUSE') {
     const detail = `${variable}: port ${port} on ${host} is already in use`
-    return new RingholdError('RINGHOLD_PORT_IN_USE', { detail, cause })
+    const { isWorker } = process.getBuiltinModule('node:cluster')
+    return new RingholdError('RINGHOLD_PORT_IN_USE', { detail, cause, ...(isWorker && { advice: clusterAdvice }) })
   }
   const detail = `cannot listen on RINGHOLD_HOST ${host}, ${variable} ${port} (${code})`
   if (!isAddressOrName(host)) {
