@@ -2,6 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseEnv } from 'node:util'
+import { parse } from 'yaml'
 import { configOf } from '#node/config/config.js'
 import { exposureErrorOf } from '#node/config/protected-mode.js'
 import { test } from '#tap'
@@ -81,4 +82,13 @@ test('no deployment file sets RINGHOLD_INSECURE', async (t) => {
     [...deployed, ...others].filter((path) => readFileSync(path, 'utf8').includes('RINGHOLD_INSECURE')),
     [],
   )
+})
+
+test("the variables of the manual's CI service let an open node listen on all addresses", async (t) => {
+  const [, block] = /^### A service in a CI job.*?```yaml\n(.*?)```/ms.exec(
+    readFileSync(join(root, 'docs/deploy.md'), 'utf8'),
+  )
+  const { env } = parse(block).services.ringhold
+  t.equal(errorWith(env), undefined)
+  t.match(configOf(env), { respPort: 7201, tokens: undefined, warnings: [] })
 })
