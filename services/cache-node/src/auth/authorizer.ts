@@ -146,10 +146,9 @@ export class Authorizer {
     if (known?.list === list && known.authorization === authorization) return known.principal
     const principal = authenticate(list, authorization)
     if (principal === undefined) {
-      const detail =
-        authorization === undefined
-          ? 'the request has no access token; send one as "Authorization: Bearer <token>"'
-          : 'the Authorization header does not contain an access token that this node accepts'
+      const detail = isEmpty(authorization)
+        ? 'the request has no access token; send one as "Authorization: Bearer <token>"'
+        : 'the Authorization header does not contain an access token that this node accepts'
       // A request with another authentication scheme counts as one without an access token (RFC 6750 §3.1).
       const challenge = /^Bearer +\S/i.test(authorization ?? '') ? 'Bearer error="invalid_token"' : 'Bearer'
       throw new AccessTokenError('RINGHOLD_UNAUTHORIZED', detail, challenge)
@@ -240,8 +239,13 @@ export class Authorizer {
   }
 }
 
-function authenticate(list: TokenList, authorization: string | undefined): Principal | undefined {
-  if (authorization === undefined) return list.anonymous
+function authenticate(list: TokenList, authorization = ''): Principal | undefined {
+  if (isEmpty(authorization)) return list.anonymous
   const [, token] = /^Bearer +(\S+) *$/i.exec(authorization) ?? []
   return token === undefined ? undefined : list.passOf(token)
+}
+
+/** Returns whether a credential is missing or empty. Many clients send an empty one if their password is not set. */
+function isEmpty(authorization = ''): boolean {
+  return /^(Bearer ?)?$/i.test(authorization)
 }
