@@ -12,8 +12,9 @@ import { bytesMaxMin } from '../store/byte-store.ts'
 import type { Caches } from './caches.ts'
 import { cachesOf } from './caches-variable.ts'
 import type { CertificateFiles } from './certificates.ts'
-import { autoMemoryBytes, containerLimit, isServiceVariable, withParentLimits } from './container.ts'
+import { autoMemoryBytes, containerLimit, withParentLimits } from './container.ts'
 import { credentialAsPathIn, tokensFileAsTokenIn } from './credential-paths.ts'
+import { isNodeVariable } from './foreign-variables.ts'
 import { checkSubnet } from './subnet.ts'
 import { booleanOf, bytesOf, isAuto, listOf, unquotedEnvironment, withoutCredentials } from './values.ts'
 import { variableWarnings } from './variable-warnings.ts'
@@ -223,15 +224,6 @@ const defaults = Object.fromEntries(
   ),
 )
 
-/** Variables that belong to other Ringhold programs. The node ignores them instead of rejecting them as unknown. */
-const otherProgramsVariables = new Set([
-  'RINGHOLD_ADDRESS_MAP',
-  'RINGHOLD_NEXT_NAME',
-  'RINGHOLD_NODES',
-  'RINGHOLD_STATE_DIR',
-  'RINGHOLD_TOKEN',
-])
-
 /** A node's TLS settings. */
 export interface TlsConfig extends CertificateFiles {
   /**
@@ -379,8 +371,7 @@ function nodeVariables(environment: NodeJS.ProcessEnv): Record<string, string> {
   const own: Record<string, string> = {}
   for (const [name, value] of Object.entries(environment)) {
     checkByteOrderMark(name)
-    if (!name.startsWith('RINGHOLD_') || otherProgramsVariables.has(name)) continue
-    if (isServiceVariable(name, value)) continue
+    if (!isNodeVariable(name, value)) continue
     if (!Object.hasOwn(variables.properties, name)) throw badConfig(`unknown variable ${name}${suggestionFor(name)}`)
     if (value) own[name] = value
   }

@@ -8,6 +8,7 @@ import { posix } from 'node:path'
 import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { accountSizesFor, containerBytesFor, memoryBytesFor, totalOf } from '../memory/sizes.ts'
 import { bytesMaxMin } from '../store/byte-store.ts'
+import { isServiceVariable } from './foreign-variables.ts'
 
 const mebibyte = 2 ** 20
 
@@ -77,28 +78,6 @@ export function checkContainer(memoryBytes: number, limitBytes: number | undefin
 
 function mebibytes(bytes: number): string {
   return `${Math.ceil(bytes / mebibyte)}MiB`
-}
-
-/**
- * Matches the names of variables that Kubernetes injects for every Service in the namespace, and Docker for every link.
- * A Service named `ringhold` or `ringhold-peers` produces variables with the node's own prefix:
- *
- *      RINGHOLD_SERVICE_HOST=10.96.0.7           RINGHOLD_PORT=tcp://10.96.0.7:7001
- *      RINGHOLD_SERVICE_PORT_CLIENT=7001         RINGHOLD_PEERS_PORT_7101_TCP_ADDR=10.96.0.8
- *      RINGHOLD_NAME=/shop/ringhold              RINGHOLD_ENV_NODE_VERSION=24.1.0
- */
-
-const injectedName =
-  /^RINGHOLD_(.+_)?(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?|ENV_.+)$/
-const addressName = /^RINGHOLD_(.+_)?PORT$/
-const address = /^(tcp|udp|sctp):\/\//
-const linkName = /^RINGHOLD_(.+_)?NAME$/
-const link = /^\/[^/]+\/[^/]+$/
-
-/** Returns whether a variable looks like one injected for a Kubernetes Service or a Docker link. */
-export function isServiceVariable(name: string, value = ''): boolean {
-  if (injectedName.test(name)) return true
-  return (addressName.test(name) && address.test(value)) || (linkName.test(name) && link.test(value))
 }
 
 /** Returns the names of the RINGHOLD_* variables that Kubernetes or Docker injected. */
