@@ -12,6 +12,7 @@ import { useTls } from '../fleet/http-client.ts'
 import type { FleetAccess } from '../fleet/with-cache.ts'
 import { tryRedis, tryThis } from '../local-fleet/example-commands.ts'
 import { withSecurityDefaults } from '../local-fleet/fleet-security.ts'
+import { unusedVariableWarnings } from '../local-fleet/ignored-variables.ts'
 import { LocalFleet } from '../local-fleet/local-fleet.ts'
 import { nodesMax } from '../local-fleet/node-plan.ts'
 import { sharedVariables } from '../local-fleet/node-process.ts'
@@ -134,7 +135,8 @@ async function superviseFleet(context: Context, options: UpOptions, data: DataFi
   try {
     show({ event: 'starting', nodes, fleet: name })
     const inherited = Object.fromEntries(sharedVariables.map((name) => [name, context.env[name]]))
-    for (const message of variableWarnings(inherited)) show({ event: 'warning', message })
+    const unused = unusedVariableWarnings(context.env, fleet.console !== undefined)
+    for (const message of [...unused, ...variableWarnings(inherited)]) show({ event: 'warning', message })
     const waiting = { deadlineMs: context.convergenceTimeoutMs, signal: stop.signal }
     const views = await fleet.start(waiting)
     // Nodes that agree already serve. The restore does not wait for readiness, because it skips keys that clients have

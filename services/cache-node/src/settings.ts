@@ -3,6 +3,7 @@
 export { allocatorEnv } from './config/allocator.ts'
 export { groupingCachesIn } from './config/caches-variable.ts'
 export { credentialAsPathIn, tokensFileAsTokenIn } from './config/credential-paths.ts'
+export { isNodeVariable } from './config/foreign-variables.ts'
 export { isLocalHost } from './config/machine.ts'
 export { appendedLine, decodeText, encodingOf } from './config/text-file.ts'
 export { clientTlsOf, type PemFile } from './config/tls-files.ts'
