@@ -14,11 +14,20 @@ const extensions = {
   node: 'keyUsage=digitalSignature\nextendedKeyUsage=serverAuth,clientAuth\nsubjectAltName=IP:127.0.0.1\n',
 }
 
+const strongKey = 'ec -pkeyopt ec_paramgen_curve:P-256'
+/** The extensions and the key of each kind of certificate. */
+const kinds = {
+  ca: [extensions.ca, strongKey],
+  weakCa: [extensions.ca, 'rsa:1024'],
+  node: [extensions.node, strongKey],
+} as const
+
 /** Writes NAME.pem and NAME.key, valid for 30 days, into a folder. Without an issuer, the certificate is self-signed. */
-export function issue(folder: string, name: string, kind: keyof typeof extensions, issuer?: Issued): Issued {
+export function issue(folder: string, name: string, kind: keyof typeof kinds, issuer?: Issued): Issued {
   const openssl = (line: string) => execFileSync('openssl', line.split(' '), { cwd: folder, stdio: 'pipe' })
-  writeFileSync(join(folder, 'extensions'), extensions[kind])
-  openssl(`req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout ${name}.key -subj /CN=${name} -out csr`)
+  const [text, key] = kinds[kind]
+  writeFileSync(join(folder, 'extensions'), text)
+  openssl(`req -new -newkey ${key} -nodes -keyout ${name}.key -subj /CN=${name} -out csr`)
   const signer = issuer ? `-CA ${issuer.name}.pem -CAkey ${issuer.name}.key -CAcreateserial` : `-signkey ${name}.key`
   openssl(`x509 -req -in csr ${signer} -days 30 -extfile extensions -out ${name}.pem`)
   const read = (ending: string) => readFileSync(join(folder, `${name}.${ending}`), 'utf8')

@@ -7,6 +7,7 @@ import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { checkCaFile } from '@ringhold/sdk/internal/transport'
 import { checkTlsFiles, type PemFile, salvagedCa, type TlsFileInfo, validityProblemOf } from './tls-files.ts'
 import { WatchedFiles } from './watched-files.ts'
+import { checkCaStrength } from './weak-cas.ts'
 
 /** The paths of the PEM files for TLS. */
 export interface CertificateFiles {
@@ -73,6 +74,7 @@ export class Certificates {
     const substitute = salvaged ?? kept
     const ca = substitute?.ca ?? given
     const facts = checkTlsFiles({ cert, key, ca }, this.#wallMs())
+    const weakCas = checkCaStrength({ cert, key, ca })
     // A certificate outside its validity period never replaces a valid one. The files are tried again at every poll, so
     // a certificate that was issued by a machine with a faster clock takes over as soon as it becomes valid.
     const problem = this.#validityProblemOf(facts)
@@ -83,7 +85,7 @@ export class Certificates {
     // are not met.
     createSecureContext(options)
     this.#options = options
-    this.#facts = substitute === undefined ? facts : { ...facts, warnings: [substitute.warning, ...facts.warnings] }
+    this.#facts = { ...facts, warnings: [...(substitute ? [substitute.warning] : []), ...facts.warnings, ...weakCas] }
     this.#damagedCa = salvaged && given?.text
     this.#isCaKept = kept !== undefined
     for (const listener of this.#listeners) listener()

@@ -39,13 +39,13 @@ export function checkTlsFiles({ cert, key, ca }: TlsFiles, nowMs: number): TlsFi
   // Node.js calls the extended key usages `keyUsage`.
   if (!allowsUsage(own.keyUsage, 'server'))
     throw unusable(
-      `${nameOf(cert)} does not allow server authentication; create a node's certificate with \`ringhold certs\`, without --client`,
+      `${fileSettingOf(cert)} does not allow server authentication; create a node's certificate with \`ringhold certs\`, without --client`,
     )
   const validity = { validFromMs: Date.parse(own.validFrom), validToMs: Date.parse(own.validTo) }
   if (ca === undefined) return { ...validity, caValidToMs: undefined, warnings: [] }
   const issuers = certificatesOf(ca).filter((issuer) => chain.some((link) => isTrustedBy(link, issuer)))
   const problems = [
-    ...(issuers.length === 0 ? [`is not signed by a CA in ${nameOf(ca)}`] : []),
+    ...(issuers.length === 0 ? [`is not signed by a CA in ${fileSettingOf(ca)}`] : []),
     ...(allowsUsage(own.keyUsage, 'client') ? [] : ['does not allow client authentication']),
   ]
   const caProblem = caProblemOf(ca.text, nowMs, cert.text)
@@ -53,8 +53,10 @@ export function checkTlsFiles({ cert, key, ca }: TlsFiles, nowMs: number): TlsFi
     ...validity,
     caValidToMs: issuers.length === 0 ? undefined : Math.max(...issuers.map(({ validTo }) => Date.parse(validTo))),
     warnings: [
-      ...problems.map((problem) => `${nameOf(cert)} ${problem}, so other nodes with this CA file will refuse it`),
-      ...(caProblem === undefined ? [] : [`${nameOf(ca)} ${caProblem}`]),
+      ...problems.map(
+        (problem) => `${fileSettingOf(cert)} ${problem}, so other nodes with this CA file will refuse it`,
+      ),
+      ...(caProblem === undefined ? [] : [`${fileSettingOf(ca)} ${caProblem}`]),
     ],
   }
 }
@@ -111,7 +113,9 @@ function problemOf(check: () => unknown): string | undefined {
 
 function checkPair(cert: PemFile, key: PemFile): void {
   if (!certificatesOf(cert)[0].checkPrivateKey(privateKeyOf(key)))
-    throw unusable(`${nameOf(key)} is not the key of the first certificate in ${nameOf(cert)}; replace both together`)
+    throw unusable(
+      `${fileSettingOf(key)} is not the key of the first certificate in ${fileSettingOf(cert)}; replace both together`,
+    )
 }
 
 function intactTextOf(blocks: readonly PemBlock[]): string {
@@ -144,11 +148,11 @@ function blocksOf(file: PemFile): PemBlock[] {
 }
 
 function damageOf(file: PemFile, { line }: PemBlock): string {
-  return `${nameOf(file)} has a damaged or incomplete PEM block at or after line ${line}; copy it again`
+  return `${fileSettingOf(file)} has a damaged or incomplete PEM block at or after line ${line}; copy it again`
 }
 
 /** Returns the certificates in a file. Like OpenSSL, it skips comments and other kinds of PEM block. */
-function certificatesOf(file: PemFile): [X509Certificate, ...X509Certificate[]] {
+export function certificatesOf(file: PemFile): [X509Certificate, ...X509Certificate[]] {
   const blocks = blocksOf(file)
   const damaged = blocks.find(({ isDamaged }) => isDamaged)
   if (damaged !== undefined) throw unusable(damageOf(file, damaged))
@@ -162,26 +166,29 @@ function privateKeyOf(file: PemFile): KeyObject {
     return createPrivateKey(file.text)
   } catch (cause) {
     if (/^(-----BEGIN |Proc-Type: 4,)ENCRYPTED/m.test(file.text))
-      throw unusable(`${nameOf(file)} is encrypted; decrypt it with \`openssl pkey -in FILE -out NEW-FILE\``, cause)
+      throw unusable(
+        `${fileSettingOf(file)} is encrypted; decrypt it with \`openssl pkey -in FILE -out NEW-FILE\``,
+        cause,
+      )
     throw missing(file, 'complete private key', 'PRIVATE KEY')
   }
 }
 
-function isTrustedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
+export function isTrustedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
   if (certificate.raw.equals(issuer.raw)) return true
   return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)
 }
 
 function missing(file: PemFile, what: string, label: string): RingholdError {
   const problem = file.text.trim() === '' ? 'is empty' : `contains no ${what}`
-  return unusable(`${nameOf(file)} ${problem}; use a PEM file with a line such as "-----BEGIN ${label}-----"`)
+  return unusable(`${fileSettingOf(file)} ${problem}; use a PEM file with a line such as "-----BEGIN ${label}-----"`)
 }
 
 /** Returns how messages refer to a file, such as `RINGHOLD_TLS_CA=tls/ca.pem`. */
-function nameOf({ variable, path }: PemFile): string {
+export function fileSettingOf({ variable, path }: PemFile): string {
   return `${variable}=${path}`
 }
 
-function unusable(detail: string, cause?: unknown): RingholdError {
+export function unusable(detail: string, cause?: unknown): RingholdError {
   return new RingholdError('RINGHOLD_BAD_CONFIG', { detail, cause })
 }
