@@ -38,6 +38,7 @@ WORKDIR /app
 COPY --from=build /app/LICENSE ./
 # The node is one bundled file. openapi.json and docs.html describe its HTTP API, and lua.wasm runs scripts.
 COPY --from=build /app/services/cache-node/package.json services/cache-node/
+COPY --from=build /app/services/cache-node/bin services/cache-node/bin
 COPY --from=build /app/services/cache-node/dist/main.js /app/services/cache-node/dist/LICENSES.txt \
   /app/services/cache-node/dist/lua.wasm \
   /app/services/cache-node/dist/openapi.json /app/services/cache-node/dist/docs.html services/cache-node/dist/

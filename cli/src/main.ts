@@ -1,4 +1,5 @@
 /** Entry point of the `ringhold` command: runs the command line and sets the process exit code. */
+import '@ringhold/cache-node/internal/require-node'
 import { exitOnUnhandledStopSignals } from './local-fleet/stop-signals.ts'
 
 // Install the signal handlers before the other modules load. As process 1 of a container, the CLI would lose any signal

@@ -1,2 +1,5 @@
 #!/usr/bin/env node
-import '../dist/main.js'
+import './require-node.js'
+
+// An old Node.js would fail on the syntax or the imports of a static import before it runs the check.
+await import('../dist/main.js')

@@ -2,6 +2,7 @@
 import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { type Logger, pino } from 'pino'
 import { configWithin, type NodeConfig, variables } from './config/config.ts'
+import { checkNodeVersion } from './config/node-version.ts'
 import type { MembershipSettings } from './membership/settings.ts'
 import { CacheNode } from './node.ts'
 import { logOutput } from './runtime/log-output.ts'
@@ -38,6 +39,7 @@ export function newNode(config: Partial<NodeConfig>, options: StartNodeOptions =
 
 /** Starts a node in this process, and resolves when it has joined its fleet. Rejects like `CacheNode.start`. */
 export async function startNode(config: Partial<NodeConfig>, options: StartNodeOptions = {}): Promise<CacheNode> {
+  checkNodeVersion()
   const node = newNode(config, options)
   try {
     await node.start()

@@ -13,6 +13,7 @@ import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { MessageChannel, Worker } from 'node:worker_threads'
 import { RingholdError, type TimeAdvance, timeAdvanceChannel } from '@ringhold/sdk/internal/protocol'
+import { checkNodeVersion } from '../config/node-version.ts'
 import type { ThreadData, ThreadQuestion, ThreadRequest } from './thread.ts'
 
 export interface TestFleetOptions {
@@ -51,10 +52,12 @@ interface Thread {
  * Starts a fleet whose nodes are named `node-1`, `node-2` and so on. Resolves when all nodes are serving and
  * replication is in sync.
  *
- * Rejects with RINGHOLD_BAD_OPTION if `nodes` is out of range, RINGHOLD_INTERNAL if a node exits during start-up (for
- * example because of an invalid `env`), or RINGHOLD_TIMEOUT if the nodes do not converge within 60 s.
+ * Rejects with RINGHOLD_BAD_CONFIG if Node.js is too old, RINGHOLD_BAD_OPTION if `nodes` is out of range,
+ * RINGHOLD_INTERNAL if a node exits during start-up (for example because of an invalid `env`), or RINGHOLD_TIMEOUT if
+ * the nodes do not converge within 60 s.
  */
 export async function createTestFleet({ nodes = 3, env = {} }: TestFleetOptions = {}): Promise<TestFleet> {
+  checkNodeVersion()
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > nodesMax)
     throw badOption(`\`nodes\` must be an integer from 1 to ${nodesMax}, not ${String(nodes)}`)
   const fleet = new TestFleet(env)

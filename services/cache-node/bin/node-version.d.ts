@@ -1,0 +1,1 @@
+export function nodeVersionProblem(): string | undefined
