@@ -3,7 +3,7 @@
 # The build's output suits every CPU, so it needs no emulation. Two builders do not set BUILDPLATFORM: Docker's classic
 # builder needs a fallback, and Buildah 1.28 rejects `linux`. Buildah reads the ARG as empty here, and ignores the flag.
 ARG FALLBACK_PLATFORM=linux
-FROM --platform=${BUILDPLATFORM:-$FALLBACK_PLATFORM} node:26-bookworm-slim AS build
+FROM --platform=${BUILDPLATFORM:-$FALLBACK_PLATFORM} node:26-trixie-slim AS build
 WORKDIR /app
 COPY package.json package-lock.json ./
 COPY sdk/package.json sdk/
@@ -26,7 +26,7 @@ RUN npx tsc -b cli cli/src/console/browser && node scripts/bundle.js && node scr
 # COPY keeps the modes of the checkout, which a strict umask makes unreadable for the user `node`.
 RUN chmod -R a+rX LICENSE cli sdk services
 
-FROM node:26-bookworm-slim
+FROM node:26-trixie-slim
 LABEL org.opencontainers.image.title="Ringhold node" \
       org.opencontainers.image.description="A node of Ringhold, the distributed in-memory cache for Node.js teams" \
       org.opencontainers.image.licenses="MIT"

@@ -11,7 +11,7 @@
 # DOCKERD_OPTIONS is passed to dockerd.
 set -euo pipefail
 
-base_image=node:26-bookworm-slim
+base_image=node:26-trixie-slim
 pid_file=${TMPDIR:-/tmp}/ringhold-dockerd.pid
 log_file=${TMPDIR:-/tmp}/ringhold-dockerd.log
 pull_seconds_max=180
@@ -83,7 +83,7 @@ make_base_image() {
   work=$(mktemp -d)
   trap 'rm -rf "$work"' EXIT
   local root=$work/root
-  debootstrap --variant=minbase --include=ca-certificates,libatomic1,libstdc++6 bookworm "$root" "$(debian_mirror)" >"$work/log" 2>&1 ||
+  debootstrap --variant=minbase --include=ca-certificates,libatomic1,libstdc++6 trixie "$root" "$(debian_mirror)" >"$work/log" 2>&1 ||
     { tail -n 5 "$work/log" >&2; give_up 'debootstrap failed'; }
   install_node "$root"
   cp /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs/"
