@@ -28,6 +28,7 @@ export const loads = {
   batches: { clients: 24, batch: 'mixed' },
   replies: { clients: 16, batch: 'replies' },
   keys: { clients: 4, batch: 'keys' },
+  appends: { clients: 200, batch: 'appends' },
   transactions: { clients: 2, batch: 'long' },
   connections: { clients: 1_000, batch: 'small' },
   scripts: { clients: 4, batch: 'runaway' },
@@ -53,6 +54,8 @@ export const cases = [
     alone(`Redis ${batch}`, 1, { clients: 24, batch }),
     alone(`Redis ${batch}, three nodes`, 3, { clients: 24, batch }),
   ]),
+  alone('Redis, 200 clients append to one value', 1, loads.appends),
+  alone('Redis, 8 clients list keys', 1, { clients: 8, batch: 'keys' }),
   alone('Redis, 1,000 clients, three nodes', 3, loads.connections),
   alone('Redis, large hashes with a paused replica', 3, paused),
 ]

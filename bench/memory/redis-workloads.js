@@ -87,6 +87,14 @@ export const workloads = {
         expect(typeof key === 'string' && key.length === 201 && key.startsWith('$listed:'), key)
     },
   },
+  appends: {
+    async round({ send }) {
+      // The value is stored again if it has been evicted, or before it exceeds the size limit.
+      const [reply] = await send([['APPEND', 'log', 'one line\r\n']])
+      const length = Number(reply.slice(1))
+      if (length <= 10 || length > largeBytes + 100_000) await send([['SET', 'log', page(0)]])
+    },
+  },
   runaway: {
     async round({ prefix, number, send, expect }, round) {
       const source = runaways[(number + round) % runaways.length]

@@ -1,4 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process'
+import { formula } from '#node/memory/sizes.js'
 import { test } from '#tap'
 
 const path = new URL(import.meta.resolve('#node/runtime/tuning/small-heap.js')).href
@@ -59,6 +60,14 @@ test('the old generation is collected before its garbage exceeds its live size',
   const bytes = mostDeadBytes(['--import', path])
   t.ok(bytes <= 16 * mebibyte)
   t.ok(mostDeadBytes(['--heap-growing-percent=200']) > 1.5 * bytes, 'more garbage accumulates when the heap may triple')
+})
+
+test("a small buffer that is kept holds on to little of a connection's memory", async (t) => {
+  const keeping = `
+    for (let at = 0; at < 100; at++) Buffer.allocUnsafe(1_000)
+    console.log(Math.max(...[256, 4_000, 16_000].map((bytes) => Buffer.allocUnsafe(bytes).buffer.byteLength)))`
+  const bytes = Number(execFileSync(process.execPath, ['--import', path, '--eval', keeping], { env: {} }))
+  t.ok(bytes <= formula.connectionBytes / 4, `${bytes} bytes`)
 })
 
 test('a function that has run a few thousand times is optimized', async (t) => {

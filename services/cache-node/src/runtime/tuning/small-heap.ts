@@ -1,5 +1,5 @@
 /**
- * Sets V8 flags that keep the heap small. Import this module first. A node's memory budget does not allow for a large
+ * Sets V8 flags that keep the heap small. Import this module early. A node's memory budget does not allow for a large
  * heap, and nothing on the heap grows with the number of entries.
  *
  * - The young generation keeps the size that it has when this module loads. By default it grows to 128 MiB.
@@ -8,6 +8,8 @@
  *   in the old generation.
  * - Scavenges use one thread, because waking more threads takes longer than such a small collection.
  * - A collection frees dead buffers before it returns, and buffer-garbage.ts can start one.
+ * - The pool of small buffers has slabs of 8 KiB. One buffer keeps its whole slab alive, and the default of 64 KiB is
+ *   most of what the memory formula allows for a connection.
  */
 import { isMainThread } from 'node:worker_threads'
 import { setV8Flag } from './v8-flags.ts'
@@ -21,4 +23,5 @@ if (isMainThread) {
   setV8Flag('--no-parallel-scavenge')
   setV8Flag('--no-concurrent-array-buffer-sweeping')
   setV8Flag('--expose-gc')
+  Buffer.poolSize = 8_192
 }
