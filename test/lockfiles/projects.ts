@@ -26,6 +26,7 @@ export const npmProjects = {
   contract: { folder: 'test/contract/clients', workspaces: [] },
   examples: { folder: 'examples', workspaces: [sdk, node] },
   installed: { folder: 'test/packages/installed', workspaces: [sdk, node, cli] },
+  installers: { folder: 'test/packages/installers', workspaces: [] },
   nest: { folder: 'examples/nest', workspaces: [sdk] },
   next: { folder: 'test/packages/next', workspaces: [sdk] },
   'next-15': { folder: 'test/packages/next-15', workspaces: [sdk] },
