@@ -1,5 +1,6 @@
 /** The client of a fleet. */
 
+import { checkBuiltIns } from './built-ins.ts'
 import { Cache as CacheClass } from './cache.ts'
 import type { Cache } from './cache-type.ts'
 import { errorOfCall } from './call/failed-calls.ts'
@@ -51,6 +52,7 @@ export class Ringhold extends CacheClass {
 
   /** Creates a client that connects on its first call. Throws RINGHOLD_BAD_OPTION for an invalid option. */
   constructor(options: RingholdOptions) {
+    checkBuiltIns()
     const settings = settingsOf(options)
     const engine = new Engine(settings)
     const state = clientStateOf(engine)

@@ -265,6 +265,7 @@ const sdkLayers = [
     'options',
     'method-options',
     'likely-mistakes',
+    'built-ins',
     'events',
     'call',
     'near-cache',
