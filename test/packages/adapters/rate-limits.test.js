@@ -2,13 +2,14 @@
 import { promisify } from 'node:util'
 import fastifyRateLimit from '@fastify/rate-limit'
 import LocalStore from '@fastify/rate-limit/store/LocalStore.js'
+import { Ringhold } from '@ringhold/sdk'
 import { expressRateLimitStore, fastifyRateLimitStore, flexibleRateLimiter } from '@ringhold/sdk/rate-limit'
 import express from 'express'
 import { MemoryStore, rateLimit } from 'express-rate-limit'
 import * as fc from 'fast-check'
 import Fastify from 'fastify'
 import * as flexible from 'rate-limiter-flexible'
-import { expect, test, vi } from 'vitest'
+import { afterAll, describe, expect, test, vi } from 'vitest'
 import { compare, longDurationsMs, oddKeys } from './comparison.js'
 import { emptyCache, serve } from './support.js'
 
@@ -85,7 +86,28 @@ test("limiters from Fastify's decorators share their counters only with an equal
   const statuses = []
   for (const at of [0, 1, 1, 2, 3, 4, 5, 'global', 'route']) statuses.push((await app.inject(`/${at}`)).statusCode)
   expect(statuses).toEqual([200, 200, 200, 200, 200, 200, 429, 200, 200])
-  expect(await cache.getMany(['rate-limit:ada', 'rate-limit:GET/route-ada'])).toEqual([1, 1])
+  expect(await cache.getMany(['rate-limit:global:1000/60000:ada', 'rate-limit:GET/route-ada'])).toEqual([1, 1])
+  await app.close()
+})
+
+test('registrations of @fastify/rate-limit share their counters only with an equal policy or prefix', async () => {
+  const cache = emptyCache()
+  const app = Fastify()
+  const add = (path, [max, timeWindow], options) =>
+    app.register(async (scope) => {
+      const store = fastifyRateLimitStore(cache, options)
+      await scope.register(fastifyRateLimit, { max, timeWindow, store, keyGenerator: () => 'ada' })
+      scope.get(path, async () => '')
+      const own = scope.createRateLimit({})
+      scope.get(`${path}/decorator`, { config: { rateLimit: false } }, (request) => own(request))
+    })
+  for (const [at, policy] of [...policies, [1, '1 minute']].entries()) add(`/${at}`, policy)
+  for (const at of [5, 6]) add(`/${at}`, [1, at * minute], { prefix: 'rate-limit:' })
+  const statuses = []
+  for (const at of [0, 1, 1, 2, 3, 4, 5, 6]) statuses.push((await app.inject(`/${at}`)).statusCode)
+  expect(statuses).toEqual([200, 200, 200, 200, 200, 429, 200, 429])
+  expect((await app.inject('/0/decorator')).json()).toMatchObject({ isExceeded: false })
+  expect(await cache.getMany(['rate-limit:ada', 'rate-limit:1/60000:ada'])).toEqual([2, 1])
   await app.close()
 })
 
@@ -122,76 +144,87 @@ async function withoutLongTimers(run) {
   await run().finally(() => vi.unstubAllGlobals())
 }
 
-test.each(windowsMs)('express-rate-limit counts as with its own store, in a window of %d ms', (windowMs) => {
-  const shown = (info) => [info?.totalHits ?? 0, info?.totalHits > 0 && roughly(info.resetTime - Date.now())]
-  function create() {
-    const stores = { own: new MemoryStore(), adapter: expressRateLimitStore(emptyCache()) }
-    for (const store of Object.values(stores)) store.init({ windowMs })
-    return stores
-  }
-  const operations = {
-    increment: [async (store, key) => shown(await store.increment(key)), key],
-    decrement: [(store, key) => store.decrement(key), key],
-    get: [async (store, key) => shown(await store.get(key)), key],
-    resetKey: [(store, key) => store.resetKey(key), key],
-    resetAll: [(store) => store.resetAll()],
-  }
-  return withoutLongTimers(() => compare(create, operations, 4))
-})
+/** No server can listen on port 0. */
+const isolated = new Ringhold({ nodes: 'http://127.0.0.1:0', failOpen: true, timeoutMs: 1 })
+afterAll(() => isolated.destroy())
 
-test.each([{}, { continueExceeding: true }, { exponentialBackoff: true }])(
-  '@fastify/rate-limit counts as with its own store, with %o',
-  async (options) => {
-    for (const windowMs of windowsMs.filter(Number.isInteger)) {
-      const operation = (name) => [
-        async (store, key) => {
-          const { current, ttl } = await promisify((done) => store[name](key, done, windowMs, 1))()
-          // With exponential backoff, compare the TTL only in a reply that starts a backoff. The library's in-memory
-          // store reports the backoff only in that reply, and does not enforce it.
-          return [current, (name === 'incr' && current > 1) || !options.exponentialBackoff ? roughly(ttl) : undefined]
-        },
-        key,
-      ]
-      const create = () => ({
-        own: new LocalStore(options.continueExceeding, options.exponentialBackoff),
-        adapter: new (fastifyRateLimitStore(emptyCache()))(options),
-      })
-      await compare(create, { incr: operation('incr'), decr: operation('decr'), read: operation('read') }, 2)
+describe.each([
+  { place: 'the fleet', isOutage: false },
+  { place: 'the process', isOutage: true },
+])('in $place', ({ isOutage }) => {
+  const cacheOf = (options) => (isOutage ? isolated.cache(emptyCache().name, options) : emptyCache(options))
+
+  test.each(windowsMs)('express-rate-limit counts as with its own store, in a window of %d ms', (windowMs) => {
+    const shown = (info) => [info?.totalHits ?? 0, info?.totalHits > 0 && roughly(info.resetTime - Date.now())]
+    function create() {
+      const stores = { own: new MemoryStore(), adapter: expressRateLimitStore(cacheOf()) }
+      for (const store of Object.values(stores)) store.init({ windowMs })
+      return stores
     }
-  },
-)
-
-test.each([
-  { duration: 0, blockDuration: 0 },
-  { duration: 3_600.0005, blockDuration: 1e9 },
-  { duration: 1e10, blockDuration: 7_200.0001 },
-])('rate-limiter-flexible counts as with its own store, with %o', (options) => {
-  const points = fc.integer({ min: 0, max: 3 })
-  const seconds = fc.constantFrom(0, ...windowsMs.map((ms) => ms / 1_000))
-  const shown = (verdict) => (result) => {
-    if (result instanceof Error) throw result
-    return result && [verdict, result.consumedPoints, result.remainingPoints, roughly(result.msBeforeNext)]
-  }
-  const operation = (name, ...inputs) => [
-    (limiter, ...args) => limiter[name](...args).then(shown('resolved'), shown('rejected')),
-    key,
-    ...inputs,
-  ]
-  // The cache's default TTL must not shorten a counter that lasts forever.
-  const create = () => ({
-    own: new flexible.RateLimiterMemory({ points: 3, ...options }),
-    adapter: new (flexibleRateLimiter(emptyCache({ ttlMs: minute }), flexible))({ points: 3, ...options }),
+    const operations = {
+      increment: [async (store, key) => shown(await store.increment(key)), key],
+      decrement: [(store, key) => store.decrement(key), key],
+      get: [async (store, key) => shown(await store.get(key)), key],
+      resetKey: [(store, key) => store.resetKey(key), key],
+      resetAll: [(store) => (isOutage ? store.resetAll().catch(() => {}) : store.resetAll())],
+    }
+    return withoutLongTimers(() => compare(create, operations, 4))
   })
-  const operations = {
-    consume: operation('consume', points),
-    penalty: operation('penalty', points),
-    reward: operation('reward', points),
-    block: operation('block', seconds),
-    set: operation('set', points, seconds),
-    get: operation('get'),
-    delete: [(limiter, key) => limiter.delete(key), key],
-  }
-  return withoutLongTimers(() => compare(create, operations, 10))
+
+  test.each([{}, { continueExceeding: true }, { exponentialBackoff: true }])(
+    '@fastify/rate-limit counts as with its own store, with %o',
+    async (options) => {
+      for (const windowMs of windowsMs.filter(Number.isInteger)) {
+        const operation = (name) => [
+          async (store, key) => {
+            const { current, ttl } = await promisify((done) => store[name](key, done, windowMs, 1))()
+            // With exponential backoff, compare the TTL only in a reply that starts a backoff. The library's in-memory
+            // store reports the backoff only in that reply, and does not enforce it.
+            return [current, (name === 'incr' && current > 1) || !options.exponentialBackoff ? roughly(ttl) : undefined]
+          },
+          key,
+        ]
+        const create = () => ({
+          own: new LocalStore(options.continueExceeding, options.exponentialBackoff),
+          adapter: new (fastifyRateLimitStore(cacheOf()))(options),
+        })
+        await compare(create, { incr: operation('incr'), decr: operation('decr'), read: operation('read') }, 2)
+      }
+    },
+  )
+
+  test.each([
+    { duration: 0, blockDuration: 0 },
+    { duration: 3_600.0005, blockDuration: 1e9 },
+    { duration: 1e10, blockDuration: 7_200.0001 },
+  ])('rate-limiter-flexible counts as with its own store, with %o', (options) => {
+    const points = fc.integer({ min: 0, max: 3 })
+    const seconds = fc.constantFrom(0, ...windowsMs.map((ms) => ms / 1_000))
+    const shown = (verdict) => (result) => {
+      if (result instanceof Error) throw result
+      return result && [verdict, result.consumedPoints, result.remainingPoints, roughly(result.msBeforeNext)]
+    }
+    const operation = (name, ...inputs) => [
+      (limiter, ...args) => limiter[name](...args).then(shown('resolved'), shown('rejected')),
+      key,
+      ...inputs,
+    ]
+    // The cache's default TTL must not shorten a counter that lasts forever.
+    const create = () => ({
+      own: new flexible.RateLimiterMemory({ points: 3, ...options }),
+      adapter: new (flexibleRateLimiter(cacheOf({ ttlMs: minute }), flexible))({ points: 3, ...options }),
+    })
+    const operations = {
+      consume: operation('consume', points),
+      penalty: operation('penalty', points),
+      reward: operation('reward', points),
+      block: operation('block', seconds),
+      set: operation('set', points, seconds),
+      get: operation('get'),
+      delete: [async (limiter, key) => (await limiter.delete(key)) && !isOutage, key],
+    }
+    return withoutLongTimers(() => compare(create, operations, 10))
+  })
 })
 
 test('a window that is endless or looks like a timestamp still limits requests', async () => {
@@ -213,6 +246,7 @@ test('a window of zero ends at once instead of never', async () => {
 
 test('a refund neither takes a counter below zero nor starts a window', async () => {
   const store = expressRateLimitStore(emptyCache())
+  store.init({ windowMs: minute })
   await store.decrement('a')
   expect(await store.get('a')).toBe(undefined)
   await store.increment('a')

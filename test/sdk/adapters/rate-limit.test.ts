@@ -1,4 +1,4 @@
-/** Limiters whose calls fail open, in virtual time. test/packages/adapters compares them with the libraries' own stores. */
+/** Tests mainly limiters whose calls fail open, in virtual time. test/packages/adapters has the real frameworks. */
 import { createRequire } from 'node:module'
 import { promisify } from 'node:util'
 import {
@@ -225,6 +225,17 @@ test('a block of rate-limiter-flexible that fails open applies in the process', 
   await run.time.until(limiter.set('ada', 1, 60))
   run.node.stuckKey = 'l:ada'
   t.match(await run.time.until(limiter.consume('ada')), { consumedPoints: 2 }, 'a stored count replaces the block')
+})
+
+test('a store for Express rejects its calls until it has a limiter or a prefix', async (t) => {
+  const { client, time, node } = await virtualClient()
+  const store = expressRateLimitStore(client)
+  for (const method of ['get', 'increment', 'decrement', 'resetKey', 'resetAll'] as const)
+    await t.rejects(store[method]('ada'), { code: 'RINGHOLD_BAD_OPTION', message: '`prefix`' }, method)
+  store.init({ windowMs, limit })
+  await time.until(store.increment('ada'))
+  await time.until(expressRateLimitStore(client, { prefix: store.prefix }).increment('ada'))
+  t.strictSame([...node.numbers], [['rate-limit:3/300000:ada', 2]])
 })
 
 test('beyond `localIdsMax`, the least recently used ID is forgotten', async (t) => {
