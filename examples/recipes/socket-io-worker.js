@@ -8,6 +8,7 @@ import { Server } from 'socket.io'
 
 const client = Ringhold.fromEnv()
 await client.ping() // An emit is not confirmed, so this lets the job fail in an outage.
+// Use the prefix of the servers. Environments that share a fleet need different ones.
 const io = new Server({ adapter: createAdapter(client, { prefix: 'chat' }) })
 io.to('user:42').emit('report-ready', { id: 7 })
 

@@ -19,6 +19,8 @@ export interface NextServer {
   /** Requests a path. `shown` is the text of the first paragraph or sitemap entry, or the status if it is not 200. */
   request(path: string, init?: RequestInit): Promise<NextReply>
   log(): string
+  /** Returns undefined while the process runs. */
+  exitCode(): number | undefined
   stop(): Promise<void>
 }
 
@@ -54,13 +56,13 @@ export function spawnNext(t: Test, { name, cwd, args, env }: NextCommand) {
     if (!t.passing()) t.comment(`${name}: ${log}`)
     return stop()
   })
-  return { closed, stop, log: () => log }
+  return { closed, stop, log: () => log, exitCode: () => child.exitCode ?? undefined }
 }
 
 /** Starts a server, and waits until it listens at the address that it prints. */
 export async function startServer(t: Test, command: NextCommand): Promise<NextServer> {
   const { name } = command
-  const { log, stop } = spawnNext(t, command)
+  const { log, stop, exitCode } = spawnNext(t, command)
   const listens = () => (log().includes('Ready in') ? /http:\/\/(localhost|127\.0\.0\.1):\d+(?=\s)/.exec(log()) : null)
   const [url] = await until(listens, `${name} listens`, { everyMs: 50 })
   async function request(path: string, init?: RequestInit): Promise<NextReply> {
@@ -70,7 +72,7 @@ export async function startServer(t: Test, command: NextCommand): Promise<NextSe
     const shown = status === 200 ? (/<(?:p|loc)>(.*?)<\/(?:p|loc)>/.exec(html)?.[1] ?? '') : `${status}`
     return { status, shown, html, headers, cache: headers.get('x-nextjs-cache') }
   }
-  return { name, request, log, stop }
+  return { name, request, log, exitCode, stop }
 }
 
 /** Returns checks that request a page from each of the current servers in turn. */

@@ -4,7 +4,7 @@ import { basename, join } from 'node:path'
 import { createTestFleet } from '#node/testing/test-fleet.js'
 import { Ringhold } from '#sdk/index.js'
 import { until } from '#support/until.ts'
-import root, { test } from '#tap'
+import root, { type Test, test } from '#tap'
 import { root as repository } from '../lockfiles/projects.ts'
 import { FreshFolder } from './fresh-folder.ts'
 import { checksOf, type NextServer, nextIn, polling, spawnNext, startServer } from './next-server.ts'
@@ -13,6 +13,12 @@ import { smallSite } from './next-small-site.ts'
 
 const timeout = 1_800_000
 root.setTimeout(2 * timeout)
+
+async function checkEndsWithoutName(t: Test, { name, exitCode, log }: NextServer): Promise<void> {
+  await until(() => exitCode() !== undefined && log().includes('Ringhold stops'), `${name} ends`, polling)
+  t.equal(exitCode(), 2)
+  t.match(log().match(/^.*ringhold.*$/gim), { length: 1, 0: /RINGHOLD_NEXT_NAME is not set/ })
+}
 
 test('standalone servers share pages, data and invalidations only under the same name', { timeout }, async (t) => {
   const { path } = await FreshFolder.with(t, 'next-site')
@@ -30,7 +36,7 @@ test('standalone servers share pages, data and invalidations only under the same
   const [first, second] = shop.servers
   const staging = await shop.start('the same image as staging', { RINGHOLD_NEXT_NAME: 'staging' })
   const alone = await shop.start('the same image without a fleet', { RINGHOLD_NODES: '' })
-  const unnamed = await shop.start('the same image without a name', { RINGHOLD_NEXT_NAME: '' })
+  await checkEndsWithoutName(t, await shop.start('the same image without a name', { RINGHOLD_NEXT_NAME: '' }))
   const blog = await Shop.create(t, { ...setup, name: 'blog' })
   await blog.deploy()
   const others = [staging, ...blog.servers.slice(0, 1)]
@@ -40,7 +46,7 @@ test('standalone servers share pages, data and invalidations only under the same
 
   for (const path in paths) await own.becomes(path, expected(path, 'a'))
   shop.text = blog.text = 'b'
-  for (const path in paths) await checksOf(t, () => [...others, alone, unnamed]).shows(path, expected(path, 'b'))
+  for (const path in paths) await checksOf(t, () => [...others, alone]).shows(path, expected(path, 'b'))
   for (const path in paths) await own.shows(path, expected(path, 'a'))
 
   shop.text = blog.text = 'c'
@@ -50,12 +56,11 @@ test('standalone servers share pages, data and invalidations only under the same
     await own.becomes(path, expected(path, 'c'))
     await checksOf(t, () => others).shows(path, expected(path, 'b'))
   }
-  await checksOf(t, () => [...others, alone, unnamed]).shows('/', 'public a')
+  await checksOf(t, () => [...others, alone]).shows('/', 'public a')
 
   await alone.request('/invalidate?tag=headline')
   await checksOf(t, () => [alone]).becomes('/', 'public c')
   t.match(alone.log().match(/^.*ringhold.*$/gim), { length: 1, 0: /RINGHOLD_NODES is not set/ })
-  t.match(unnamed.log().match(/^.*ringhold.*$/gim), { length: 1, 0: /RINGHOLD_NEXT_NAME is not set/ })
 })
 
 test('on Next.js 15.5, two servers share pages, data and invalidations', { timeout }, async (t) => {
@@ -97,7 +102,8 @@ test('a site stays current if builds are copied over each other, and `next dev` 
     })
   for (const release of ['a', 'b']) {
     content.text = release
-    await build()
+    // A build needs neither variable.
+    await build(release === 'a' ? { RINGHOLD_NEXT_NAME: '' } : { RINGHOLD_NODES: '' })
     await copy(folder, join(project, `release-${release}`))
   }
   await using client = await Ringhold.connect({ nodes: fleet.urls })
@@ -146,6 +152,26 @@ test('a site stays current if builds are copied over each other, and `next dev` 
     await until(async () => (await client.cache('production-pages-dev').count()) > 0, 'the data is stored', polling)
     t.equal(await client.cache('production-pages').count(), 0)
     t.notMatch(server.log(), /Ringhold/)
+    await server.stop()
+  })
+
+  await t.test('only a production server with RINGHOLD_NODES and without a name ends', { timeout }, async (t) => {
+    const release = join(project, 'release-b')
+    const folders = { dev: folder, start: release, standalone: join(release, '.next/standalone', basename(folder)) }
+    const [noNodes, noName] = [{ RINGHOLD_NODES: '' }, { RINGHOLD_NEXT_NAME: '' }]
+    content.text = 'b'
+    for (const mode of ['dev', 'start', 'standalone'] as const) {
+      for (const variables of [noName, noNodes, { ...noNodes, ...noName }]) {
+        const server = await start(mode, folders[mode], variables)
+        if (mode === 'dev' || variables !== noName) t.equal((await server.request('/')).shown, 'b')
+        else {
+          // Standalone output without 'use cache' runs no code of the SDK before its first request.
+          if (mode === 'standalone') await t.rejects(server.request('/'))
+          await checkEndsWithoutName(t, server)
+        }
+        await server.stop()
+      }
+    }
   })
 })
 

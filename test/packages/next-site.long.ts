@@ -232,8 +232,8 @@ async function disrupt(t: Test, shop: Shop, fleet: TestFleet): Promise<void> {
 async function untilRecorded(t: Test, { setup }: Shop, { tags, since }: { tags: string[]; since: number }) {
   const client = new Ringhold({ nodes: setup.nodes, failOpen: true })
   t.teardown(() => client.close())
-  const shared = setup.model === 'classic' ? ['shop-pages'] : ['shop-pages', 'shop-components']
-  for (const name of setup.cache === 'files' ? ['pages', 'components'] : shared) {
+  const hasComponents = setup.model !== 'classic' || setup.cache === 'files'
+  for (const name of hasComponents ? ['shop-pages', 'shop-components'] : ['shop-pages']) {
     for (const tag of tags) {
       const recordedAt = async () => (await client.cache(name).get<{ stale: number }>(`tag:${tag}`))?.stale ?? 0
       await until(async () => (await recordedAt()) >= since, `${name} has the invalidation of ${tag}`, polling)

@@ -42,15 +42,16 @@ export async function smallSite(t: Test, project: string, name: 'copied' | 'loca
     RINGHOLD_NEXT_NAME: 'production',
   }
 
-  async function build(): Promise<void> {
-    const { closed, log } = spawnNext(t, { name: 'the build', cwd: folder, args: [nextIn(project), 'build'], env })
+  async function build(variables = {}): Promise<void> {
+    const args = [nextIn(project), 'build']
+    const { closed, log } = spawnNext(t, { name: 'the build', cwd: folder, args, env: { ...env, ...variables } })
     if ((await closed)[0] !== 0) throw new Error(log())
   }
 
-  async function start(mode: 'start' | 'dev' | 'standalone', cwd = folder): Promise<NextServer> {
+  async function start(mode: 'start' | 'dev' | 'standalone', cwd = folder, variables = {}): Promise<NextServer> {
     const args = mode === 'standalone' ? ['server.js'] : [nextIn(project), mode, '-H', 'localhost']
     const address = { PORT: `${(await freePorts(1))[0]}`, HOSTNAME: 'localhost' }
-    return startServer(t, { name: `${mode} in ${cwd}`, cwd, args, env: { ...env, ...address } })
+    return startServer(t, { name: `${mode} in ${cwd}`, cwd, args, env: { ...env, ...address, ...variables } })
   }
 
   /** Makes the prerendered pages as old as given. Next.js takes a page's age from its file. */

@@ -7,7 +7,7 @@ import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { FreshFolder } from './fresh-folder.ts'
 import { copyRecipe } from './printed-files.ts'
-import { build, deploy, type SiteServer, serve } from './site-processes.ts'
+import { build, deploy, endOfServer, type SiteServer, serve } from './site-processes.ts'
 
 /** Requests the cached page. Nitro's keys include the host, so every server gets the same, as behind a load balancer. */
 function pageAt({ url }: SiteServer): Promise<string> {
@@ -16,7 +16,7 @@ function pageAt({ url }: SiteServer): Promise<string> {
   })
 }
 
-test('the servers of one build share a page, and another build renders its own', async (t) => {
+test('the servers of one build share a page, and another build or environment renders its own', async (t) => {
   const { path: project, node } = await FreshFolder.with(t, 'nitro')
   copyRecipe('nitro-3-config.ts', project, 'nitro.config.ts')
   copyRecipe('nitro-3-plugin.ts', project, 'server/plugins/cache.ts')
@@ -25,13 +25,17 @@ test('the servers of one build share a page, and another build renders its own',
     return deploy(t, join(project, '.output'))
   }
   const [first, second] = [await release(), await release()]
-  const start = (output: string) => serve(t, output, ['server/index.mjs'], { RINGHOLD_NODES: node })
+  const start = (output: string, RINGHOLD_UNSTORAGE_NAME = 'shop') =>
+    serve(t, output, ['server/index.mjs'], { RINGHOLD_NODES: node, RINGHOLD_UNSTORAGE_NAME })
   const [one, two, next] = await Promise.all([start(first), start(first), start(second)])
   await using client = await Ringhold.connect({ nodes: node, timeoutMs: 30_000 })
   const page = await pageAt(one)
   await until(async () => (await client.cache('shop-pages').count()) > 0, 'the page is stored')
   t.equal(await pageAt(two), page)
+  t.not(await pageAt(await start(first, 'shop-staging')), page)
   const own = await pageAt(next)
   t.match(own, /^[\da-f-]{36}$/)
   t.not(own, page)
+  const end = await endOfServer(t, first, ['server/index.mjs'], { RINGHOLD_NODES: node })
+  t.match(end, { code: 1, log: /RINGHOLD_UNSTORAGE_NAME is not set/ })
 })

@@ -1,4 +1,4 @@
-/** Runs the manual's recipes for Nuxt with real builds, through a deploy, a purge, a rollback and an outage. */
+/** Runs the manual's recipes for Nuxt with real builds, through an upgrade, a deploy, a purge, a rollback and an outage. */
 import { mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createTestFleet } from '#node/testing/test-fleet.js'
@@ -8,7 +8,17 @@ import t, { type Test, test } from '#tap'
 import { root } from '../lockfiles/projects.ts'
 import { FreshFolder } from './fresh-folder.ts'
 import { copyRecipe, writePrintedFile } from './printed-files.ts'
-import { build, buildSecrets, deploy, filesWith, type SiteServer, serve } from './site-processes.ts'
+import {
+  build,
+  buildSecrets,
+  deploy,
+  endOfServer,
+  filesWith,
+  type SiteServer,
+  serve,
+  usePreviousSdk,
+  useWholeNames,
+} from './site-processes.ts'
 
 const { path: project, node } = await FreshFolder.with(t, 'nuxt')
 writePrintedFile(project, 'server/plugins/ringhold.ts')
@@ -31,22 +41,64 @@ async function item({ url }: SiteServer, path: string, body?: string): Promise<s
 }
 
 test('a site is built without a fleet, and survives a deploy, a purge, a rollback and an outage', async (t) => {
+  const usePrintedNames = useWholeNames(join(project, 'server/plugins/ringhold.ts'))
   const logs = [await build(t, project, [nuxt, 'build'])]
-  const first = deploy(t, join(project, '.output'))
+  const [first, previous] = [deploy(t, join(project, '.output')), deploy(t, join(project, '.output'))]
+  await usePreviousSdk(join(previous, 'server'))
+  usePrintedNames()
   const page = join(project, 'app/app.vue')
   writeFileSync(page, readFileSync(page, 'utf8').replace('first build', 'second build'))
   logs.push(await build(t, project, [nuxt, 'build'], buildSecrets))
   const second = deploy(t, join(project, '.output'))
   t.notMatch(logs.join(), /RINGHOLD_|RingholdWarning/)
-  t.ok(filesWith(second, ['shop-sessions']).length > 0, 'the search finds what the output holds')
+  t.ok(filesWith(second, ['second build']).length > 0, 'the search finds what the output holds')
   t.strictSame(filesWith(second, Object.values(buildSecrets)), [])
 
   const fleet = await createTestFleet({ nodes: 1 })
   t.teardown(() => fleet.close())
   await using client = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 30_000 })
   const pages = client.cache('shop-pages')
-  const env = { RINGHOLD_NODES: fleet.urls.join() }
-  const start = (output: string) => serve(t, output, ['server/index.mjs'], env)
+  const RINGHOLD_NODES = fleet.urls.join()
+  const start = (output: string, RINGHOLD_UNSTORAGE_NAME = 'shop') =>
+    serve(t, output, ['server/index.mjs'], { RINGHOLD_NODES, RINGHOLD_UNSTORAGE_NAME })
+
+  await t.test('an upgrade that sets the variable first loses no session', async (t) => {
+    const visitors = ['before', 'variable', 'sdk', 'names']
+    const servers = await Promise.all([start(previous, ''), start(previous), start(first), start(second)])
+    for (const [at, server] of servers.entries()) await item(server, `sessions/${visitors[at]}`, 'stored')
+    for (const server of servers) for (const name of visitors) t.equal(await item(server, `sessions/${name}`), 'stored')
+  })
+
+  await t.test('two environments of one build share nothing', async (t) => {
+    for (const [output, text] of [
+      [first, 'first build'],
+      [second, 'second build'],
+    ] as const) {
+      const [staging, production] = await Promise.all([start(output, 'shop-staging'), start(output)])
+      const page = await visit(t, staging, '/shop', text)
+      const stagingPages = client.cache(output === first ? 'shop-staging-shop-pages' : 'shop-staging-pages')
+      await until(async () => (await stagingPages.count()) > 0, "staging's page is stored")
+      t.not(await visit(t, production, '/shop', text), page)
+      await until(async () => (await pages.count()) > 0, "production's page is stored")
+      for (const path of ['sessions/tester', 'carts/tester']) {
+        t.equal(await item(staging, path, 'stored'), 'stored')
+        t.equal(await item(production, path), 'nothing')
+      }
+      t.equal(await item(staging, 'sessions/before'), 'nothing')
+      await pages.clear()
+    }
+  })
+
+  await t.test('a server ends only if it has a fleet but no valid name', async (t) => {
+    for (const RINGHOLD_UNSTORAGE_NAME of ['', 'Shop']) {
+      const end = await endOfServer(t, second, ['server/index.mjs'], { RINGHOLD_NODES, RINGHOLD_UNSTORAGE_NAME })
+      t.match(end, { code: 1, log: /RINGHOLD_UNSTORAGE_NAME (is not set|must be)/ })
+      const alone = await serve(t, second, ['server/index.mjs'], {
+        RINGHOLD_UNSTORAGE_NAME: RINGHOLD_UNSTORAGE_NAME && 'shop',
+      })
+      await visit(t, alone, '/shop', 'second build')
+    }
+  })
 
   const [one, two] = await Promise.all([start(first), start(first)])
   const cached = await visit(t, one, '/shop', 'first build')
@@ -95,12 +147,16 @@ test('a site is built without a fleet, and survives a deploy, a purge, a rollbac
   await until(() => rolledBack.log().includes('the unstorage driver failed'), 'the outage is logged')
 })
 
-test('`nuxt dev` needs no variable', async (t) => {
-  const server = await serve(t, project, [nuxt, 'dev', '--host', '127.0.0.1', '--port', 'PORT'])
-  await visit(t, server, '/shop', 'second build')
-  t.equal(await item(server, 'sessions/ada', 'stored'), 'stored')
-  t.notMatch(server.log(), /RINGHOLD_|RingholdWarning/)
-})
+const [nodes, name] = [{ RINGHOLD_NODES: node }, { RINGHOLD_UNSTORAGE_NAME: 'shop' }]
+
+for (const env of [{}, nodes, name, { ...nodes, ...name }]) {
+  test(`\`nuxt dev\` runs with the variables [${Object.keys(env)}]`, async (t) => {
+    const server = await serve(t, project, [nuxt, 'dev', '--host', '127.0.0.1', '--port', 'PORT'], env)
+    await visit(t, server, '/shop', 'second build')
+    t.equal(await item(server, 'sessions/ada', 'stored'), 'stored')
+    t.notMatch(server.log(), /RINGHOLD_|RingholdWarning/)
+  })
+}
 
 test("with the manual's setting, a copy of the output finds an SDK that was installed from a git URL", async (t) => {
   // npm installs the repository as the package `ringhold`, and links the SDK to its folder there.
@@ -111,8 +167,10 @@ test("with the manual's setting, a copy of the output finds an SDK that was inst
   symlinkSync('../ringhold/sdk', link)
   rmSync(join(project, 'nuxt.config.js'))
   writePrintedFile(project, 'nuxt.config.ts')
-  await build(t, project, [nuxt, 'build'])
-  const server = await serve(t, deploy(t, join(project, '.output')), ['server/index.mjs'], { RINGHOLD_NODES: node })
+  await build(t, project, [nuxt, 'build'], { RINGHOLD_UNSTORAGE_NAME: 'builder' })
+  const output = deploy(t, join(project, '.output'))
+  t.match(await endOfServer(t, output, ['server/index.mjs'], nodes), { code: 1, log: /UNSTORAGE_NAME is not set/ })
+  const server = await serve(t, output, ['server/index.mjs'], { ...nodes, ...name })
   await item(server, 'sessions/ada', 'stored')
   await using client = await Ringhold.connect({ nodes: node, timeoutMs: 30_000 })
   t.equal(await client.cache('shop-sessions').get('ada'), 'stored')

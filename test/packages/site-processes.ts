@@ -1,7 +1,7 @@
 /** Builds and serves a site of Nuxt, Nitro or Astro. They need a newer Node.js than the tests do, so they get the image's. */
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { cpSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { freePorts } from '#support/free-ports.ts'
@@ -9,6 +9,7 @@ import { until } from '#support/until.ts'
 import type { Test } from '#tap'
 import { installerEnv } from '../lockfiles/install.ts'
 import { root } from '../lockfiles/projects.ts'
+import { releasedBuild, releases } from '../long/released-build.ts'
 
 type Variables = Readonly<Record<string, string>>
 
@@ -51,6 +52,33 @@ export async function serve(t: Test, cwd: string, args: readonly string[], env: 
   const isUp = async () => (await fetch(url, { method: 'HEAD' }).catch(() => undefined))?.ok
   await until(isUp, `${args.join(' ')} serves its home page`, { everyMs: 200 })
   return { url, log, stop }
+}
+
+/** Starts a server that must end by itself, and returns its exit code and its log. */
+export async function endOfServer(t: Test, cwd: string, args: readonly string[], env: Variables) {
+  const { closed, log } = start(t, cwd, args, { HOST: '127.0.0.1', PORT: `${(await freePorts(1))[0]}`, ...env })
+  let code: number | undefined
+  void closed.then((result) => ([code] = result))
+  await until(() => code !== undefined, `${args.join(' ')} ends`)
+  return { code, log: log() }
+}
+
+/** Replaces the code of the SDK that is installed in a folder with the previous release's. Returns how to undo that. */
+export async function usePreviousSdk(folder: string): Promise<() => void> {
+  const dist = join(folder, 'node_modules/@ringhold/sdk/dist')
+  renameSync(dist, `${dist}-current`)
+  cpSync(join(await releasedBuild(releases.previous), 'sdk/dist'), dist, { recursive: true })
+  return () => {
+    rmSync(dist, { recursive: true })
+    renameSync(`${dist}-current`, dist)
+  }
+}
+
+/** Rewrites a recipe so that the names of its caches start with the site's name. Returns how to undo that. */
+export function useWholeNames(file: string): () => void {
+  const printed = readFileSync(file, 'utf8')
+  writeFileSync(file, printed.replaceAll("name: '", "name: 'shop-"))
+  return () => writeFileSync(file, printed)
 }
 
 /** Returns the files below a folder that contain one of the strings. */

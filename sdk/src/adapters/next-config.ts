@@ -1,11 +1,12 @@
 /** `withRinghold`, which names the SDK's own handler files in a Next.js configuration, and passes its options to them. */
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { unquoted } from '../protocol/addresses.ts'
 import { badOption } from '../protocol/bad-option.ts'
 import { isDeveloping, optionsVariable } from './next-build.ts'
 import { localBytesRule } from './next-copies.ts'
+import { cacheNames, exitIfInFleet } from './next-names.ts'
 import { checkedOptions, type OptionTable } from './option-checks.ts'
+import { hasVariable } from './site-name.ts'
 
 export interface WithRingholdOptions {
   /**
@@ -48,8 +49,9 @@ const hasWarned = Symbol.for('ringhold.next.hasWarnedOfVersion')
  * and returns the same kind. Apply it outermost, so that it sees the settings of other wrappers.
  *
  * The servers connect as `Ringhold.fromEnv()` does, and RINGHOLD_NEXT_NAME names their caches. A build needs no fleet.
- * Without that variable or RINGHOLD_NODES, `next dev` keeps the cache of Next.js. Throws RINGHOLD_BAD_OPTION for an
- * invalid option, or if it would replace a cache handler.
+ * Without that variable or RINGHOLD_NODES, `next dev` keeps the cache of Next.js. A production server that has
+ * RINGHOLD_NODES but no valid name exits with code 2. Throws RINGHOLD_BAD_OPTION for an invalid option, or if it would
+ * replace a cache handler.
  *
  * It passes its options to the handlers in the variable NEXT_RINGHOLD_OPTIONS. Next.js itself fails to build an edge
  * route handler with webpack (16.4.0 and 16.5.3), and with Turbopack if `useCache` is on (16.4.0).
@@ -72,13 +74,24 @@ export function withRinghold<Config extends object>(config: Config, options: Wit
     const passed = JSON.stringify({ localBytesMax: localBytesMax ?? earlier.localBytesMax })
     setLasting(optionsVariable, passed)
     const configured = withHandlers(inner, useCache, passed)
-    return isDeveloping() && !(process.env.RINGHOLD_NODES && siteName()) ? inner : configured
+    checkNameOfServer()
+    return isDeveloping() && !(hasVariable('RINGHOLD_NODES') && hasVariable('RINGHOLD_NEXT_NAME')) ? inner : configured
   }
   return wrap(config) as Config
 }
 
-/** Returns the value of RINGHOLD_NEXT_NAME, or an empty string if it is not set. */
-export const siteName = (): string => unquoted(process.env.RINGHOLD_NEXT_NAME ?? '')
+/**
+ * Checks the name when `next start` starts, because Next.js loads the handler for pages only on the first request. Builds
+ * and test runners load the configuration too, so a server is recognized by the title that Next.js gives its process.
+ */
+function checkNameOfServer(): void {
+  if (!process.title.startsWith('next-server')) return
+  try {
+    cacheNames()
+  } catch (error) {
+    exitIfInFleet(error)
+  }
+}
 
 /** Warns once of Next.js 16.0 to 16.3, which ignore the short lifetime with which the handlers mark a page as stale. */
 function warnOfOldVersion(): void {

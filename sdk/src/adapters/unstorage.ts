@@ -3,7 +3,7 @@
  *
  *      createStorage({ driver: ringholdDriver({ cache: client.cache('pages') }) })
  *
- *      useStorage().mount('sessions', ringholdDriver({ name: 'sessions' })) // reads RINGHOLD_NODES on its first use
+ *      useStorage().mount('sessions', ringholdDriver({ name: 'sessions' })) // needs RINGHOLD_NODES and RINGHOLD_UNSTORAGE_NAME
  */
 import type { Cache } from '../cache-type.ts'
 import { codecOfCache } from '../codecs/codec.ts'
@@ -21,8 +21,9 @@ import {
   type OptionTable,
   sameAdvice,
 } from './option-checks.ts'
+import { cacheNameLengthMax, hasVariable, siteNameIn } from './site-name.ts'
 import { VersionHeader } from './unstorage-versions.ts'
-import { warningsOf } from './warnings.ts'
+import { warnAndThrowOf, warningsOf } from './warnings.ts'
 import { replaceCached } from './writes.ts'
 
 /** The driver's options. If it creates its own client, it passes on client options such as `token` and `tls`. */
@@ -39,7 +40,12 @@ export interface UnstorageOptions extends Omit<RingholdOptions, 'nodes' | 'cache
    * no variable.
    */
   readonly nodes?: string | string[] | undefined
-  /** The name of the cache that the driver's own client uses. Default: 'unstorage'. */
+  /**
+   * The name of the cache that the driver's own client uses. Default: 'unstorage'.
+   *
+   * Without `nodes`, the value of RINGHOLD_UNSTORAGE_NAME and a hyphen precede it, so that the environments of one build
+   * share nothing. A name that equals that value, or starts with it and a hyphen, is used as it is.
+   */
   readonly name?: string | undefined
   /** The TTL in seconds for items that are stored without `ttl`. Default: no expiry. */
   readonly ttl?: number | undefined
@@ -100,6 +106,9 @@ export interface UnstorageDriver {
 /**
  * Returns a driver for unstorage. Without `cache`, it creates its own client, which `dispose` closes. The client option
  * `ttlMs` can then replace `ttl`, and with `failOpen`, the driver prints one warning for each kind of failure.
+ *
+ * Without `cache` and `nodes`, it throws RINGHOLD_BAD_OPTION if RINGHOLD_NODES is set but RINGHOLD_UNSTORAGE_NAME is
+ * missing or invalid. In a build or a development server, only its calls reject.
  */
 export function ringholdDriver(options: UnstorageOptions = {}): UnstorageDriver {
   const { base, ttl, version, driver: _, ...connection } = checkedDriverOptions(options)
@@ -180,7 +189,7 @@ function sourceOf({ cache: given, ...options }: UnstorageOptions): CacheSource {
   }
   const { nodes = [], name = 'unstorage', nearCache, ttlMs, ...others } = options
   const hasNodes = [nodes].flat().some((address) => String(address ?? '').trim() !== '')
-  const cacheOf = (client: Ringhold) => client.cache(name, { nearCache, ttlMs })
+  const cacheOf = (client: Ringhold, cacheName: string) => client.cache(cacheName, { nearCache, ttlMs })
   let own: { readonly client: Ringhold; readonly cache: Cache } | undefined
   let isClosed = false
   function cache(): Cache {
@@ -189,13 +198,14 @@ function sourceOf({ cache: given, ...options }: UnstorageOptions): CacheSource {
     const client = hasNodes ? new Ringhold({ ...others, nodes }) : Ringhold.fromEnv(others)
     // Most calls do not reject in an outage, and the application cannot listen to this client.
     if (others.failOpen) client.on('error', warningsOf('the unstorage driver'))
-    own = { client, cache: cacheOf(client) }
+    own = { client, cache: cacheOf(client, hasNodes ? name : nameInEnvironment(name)) }
     return own.cache
   }
   // A wrong option throws at once. Variables are read later, because a build creates drivers without them, so a client
   // that never connects validates the options in that case.
   if (hasNodes) cache()
-  else cacheOf(new Ringhold({ ...others, nodes: '127.0.0.1:0' }))
+  else cacheOf(new Ringhold({ ...others, nodes: '127.0.0.1:0' }), name)
+  if (!hasNodes) checkNameOfServer(name)
   return {
     cache,
     async close() {
@@ -203,6 +213,37 @@ function sourceOf({ cache: given, ...options }: UnstorageOptions): CacheSource {
       await own?.client.close()
     },
   }
+}
+
+/** Returns the cache's name in this environment. Throws RINGHOLD_BAD_OPTION unless RINGHOLD_UNSTORAGE_NAME is valid. */
+function nameInEnvironment(name: string): string {
+  const site = siteNameIn('RINGHOLD_UNSTORAGE_NAME')
+  const whole = name === site || name.startsWith(`${site}-`) ? name : `${site}-${name}`
+  if (whole.length <= cacheNameLengthMax) return whole
+  throw badOption(
+    `RINGHOLD_UNSTORAGE_NAME and \`name\` give the cache name "${whole}", which has more than ${cacheNameLengthMax} characters; shorten one of the two`,
+  )
+}
+
+/** Throws if a production server has a fleet but no valid name, so that it fails at its start and a rollout stops. */
+function checkNameOfServer(name: string): void {
+  if (!hasVariable('RINGHOLD_NODES') || isBuildOrDevelopment()) return
+  try {
+    nameInEnvironment(name)
+  } catch (error) {
+    // Astro logs this error as "Unknown error".
+    warnAndThrowOf('the unstorage driver', name)(error)
+  }
+}
+
+/**
+ * Returns whether this process builds a site or is a development server. Nitro creates the drivers of its configuration
+ * there too. It defines that global wherever it loads the configuration, which a built server never does.
+ */
+function isBuildOrDevelopment(): boolean {
+  return (
+    'defineNitroConfig' in globalThis || hasVariable('NITRO_DEV_WORKER_ID') || process.env.NODE_ENV === 'development'
+  )
 }
 
 /** Returns the key prefix for the `base` option, with colons in place of slashes as in all of unstorage's keys. */

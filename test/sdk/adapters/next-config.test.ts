@@ -132,6 +132,34 @@ test('`next dev` keeps the cache of Next.js unless RINGHOLD_NODES and RINGHOLD_N
   t.equal(withRinghold<Config>({}).cacheHandler, cacheHandler)
 })
 
+test('the configuration ends only a production server that has a fleet but no valid name', async (t) => {
+  const exits = t.capture(process, 'exit', () => {})
+  t.capture(console, 'error', () => {})
+  const titleBefore = process.title
+  t.teardown(() => void Object.assign(process, { title: titleBefore }))
+  const RINGHOLD_NODES = 'http://127.0.0.1:7001'
+  const rows: [title: string, variables: object, exits: boolean][] = [
+    ['next-server (v16)', { RINGHOLD_NODES }, true],
+    ['next-server (v16)', { RINGHOLD_NODES, RINGHOLD_NEXT_NAME: 'Shop' }, true],
+    ['next-server (v16)', { RINGHOLD_NODES, RINGHOLD_NEXT_NAME: 'shop' }, false],
+    ['next-server (v16)', { RINGHOLD_NODES, __NEXT_DEV_SERVER: '1' }, false],
+    ['next-server (v16)', {}, false],
+    ['next-build (v16)', { RINGHOLD_NODES }, false],
+    ['node', { RINGHOLD_NODES }, false],
+  ]
+  for (const [title, variables, isEnded] of rows) {
+    const { restore } = t.intercept(process, 'env', { value: variables })
+    process.title = title
+    withRinghold({})
+    restore()
+    t.strictSame(
+      exits().map(({ args }) => args),
+      isEnded ? [[2]] : [],
+      `${title} ${JSON.stringify(variables)}`,
+    )
+  }
+})
+
 test('the options that a configuration function passes enter the snapshot to which `next dev` resets', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'ringhold-next-'))
   t.teardown(() => rmSync(folder, { recursive: true }))
@@ -145,33 +173,40 @@ test('the options that a configuration function passes enter the snapshot to whi
   t.equal(snapshot.NEXT_RINGHOLD_OPTIONS, '{"localBytesMax":6}')
 })
 
-test("RINGHOLD_NEXT_NAME names a server's caches, and without a name or a fleet it caches nothing", async (t) => {
+test("RINGHOLD_NEXT_NAME names a server's caches, and a production server with a fleet exits without it", async (t) => {
   const fleet = await createTestFleet({ nodes: 1 })
   t.teardown(() => fleet.close())
   await using client = await Ringhold.connect({ nodes: fleet.urls })
   const cwd = mkdtempSync(join(tmpdir(), 'ringhold-next-'))
   t.teardown(() => rmSync(cwd, { recursive: true }))
-  /** Stores data through the shipped handler in a new process, and returns that process's log. */
+  /** Stores data through the shipped handler in a new process, and returns its log and any other exit code than 0. */
   async function store(key: string, env: object): Promise<string> {
     const code = `const { default: Pages } = await import(require('node:url').pathToFileURL(process.argv[1]))
       await import(new URL('next-from-env.js?copy', require('node:url').pathToFileURL(process.argv[1])))
       await new Pages({ serverDistDir: 'out/server' }).set('${key}', { kind: 'FETCH' })`
     const args = ['-e', `(async () => { ${code} })()`, cacheHandler]
-    return (await promisify(execFile)(process.execPath, args, { cwd, env: { ...env } })).stderr
+    return promisify(execFile)(process.execPath, args, { cwd, env: { ...env } }).then(
+      ({ stderr }) => stderr,
+      ({ stderr, code }) => `${stderr}exit ${code}`,
+    )
   }
   const standalone = { __NEXT_PRIVATE_STANDALONE_CONFIG: '{"distDir":"./out"}' }
   const server = { ...standalone, RINGHOLD_NODES: fleet.urls.join(), RINGHOLD_NEXT_NAME: 'shop' }
   const { env } = withRinghold<{ env?: object }>({})
-  t.notMatch(await store('built', { ...env, NEXT_PHASE: 'phase-production-build' }), /RINGHOLD_N/)
+  const building = { ...env, NEXT_PHASE: 'phase-production-build', RINGHOLD_NODES: server.RINGHOLD_NODES }
+  t.notMatch(await store('built', building), /RINGHOLD_N|exit \d/)
   const longest = 'n'.repeat(53)
   const rows: [key: string, variables: object, log: RegExp][] = [
     ['named', {}, /^$/],
     ['longest', { RINGHOLD_NEXT_NAME: longest }, /^$/],
     ['development', { __NEXT_DEV_SERVER: '1' }, /^$/],
     ['like-development', { RINGHOLD_NEXT_NAME: 'shop-dev' }, /^$/],
-    ['unnamed', { RINGHOLD_NEXT_NAME: '' }, /^Ringhold caches nothing.*RINGHOLD_NEXT_NAME is not set.*\n$/],
-    ['bad-name', { RINGHOLD_NEXT_NAME: 'Staging' }, /^Ringhold.*RINGHOLD_NEXT_NAME.*"Staging".*\n$/],
-    ['too-long', { RINGHOLD_NEXT_NAME: `${longest}n` }, /^Ringhold.*RINGHOLD_NEXT_NAME must be 1 to 53 /],
+    ['unnamed', { RINGHOLD_NEXT_NAME: '' }, /^Ringhold stops.*RINGHOLD_NEXT_NAME is not set.*\nexit 2$/],
+    ['neither', { RINGHOLD_NEXT_NAME: '', RINGHOLD_NODES: '' }, /^Ringhold caches nothing.*NEXT_NAME is not set.*\n$/],
+    ['bad-token', { RINGHOLD_TOKEN: 'not a token' }, /^Ringhold stops.*RINGHOLD_TOKEN.*\nexit 2$/],
+    ['bad-in-dev', { RINGHOLD_NEXT_NAME: 'Shop', __NEXT_DEV_SERVER: '1' }, /^Ringhold caches nothing.*"Shop".*\n$/],
+    ['bad-name', { RINGHOLD_NEXT_NAME: 'Staging' }, /^Ringhold.*RINGHOLD_NEXT_NAME.*"Staging".*\nexit 2$/],
+    ['too-long', { RINGHOLD_NEXT_NAME: `${longest}n` }, /^Ringhold.*RINGHOLD_NEXT_NAME must be 1 to 53 .*\nexit 2$/],
     ['no-nodes', { RINGHOLD_NODES: '' }, /^Ringhold.*RINGHOLD_NODES is not set.*\n$/],
     ['outage', { RINGHOLD_NODES: `http://127.0.0.1:${await freePorts(1)}` }, /Next.js cache failed: .*127.0.0.1/],
   ]

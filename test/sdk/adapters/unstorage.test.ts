@@ -14,6 +14,7 @@ root.teardown(async () => {
   await fleet.close()
 })
 const RINGHOLD_NODES = fleet.urls.join()
+const RINGHOLD_UNSTORAGE_NAME = 'shop'
 
 function driverOf(t: Test, options: object = {}): UnstorageDriver {
   const patient = 'cache' in options ? {} : { timeoutMs: 30_000, connectTimeoutMs: 30_000 }
@@ -40,22 +41,77 @@ test('without `cache` and `nodes`, the driver reads the environment on its first
   t.strictSame(await codesOf(driver), new Set(['RINGHOLD_BAD_OPTION']))
   t.throws(() => driver.getInstance(), { code: 'RINGHOLD_BAD_OPTION', message: 'RINGHOLD_NODES is not set' })
   process.env.RINGHOLD_NODES = RINGHOLD_NODES
+  t.strictSame(await codesOf(driver), new Set(['RINGHOLD_BAD_OPTION']))
+  t.throws(() => driver.getInstance(), { message: 'RINGHOLD_UNSTORAGE_NAME is not set' })
+  process.env.RINGHOLD_UNSTORAGE_NAME = RINGHOLD_UNSTORAGE_NAME
   const cache = driver.getInstance()
   delete process.env.RINGHOLD_NODES
   t.equal(driver.getInstance(), cache, 'it keeps its client')
   await driver.setItem('page', 'lamps')
-  t.equal(await client.cache('unstorage').get('page'), 'lamps')
+  t.equal(await client.cache('shop-unstorage').get('page'), 'lamps')
+})
+
+test("RINGHOLD_UNSTORAGE_NAME starts the cache's name, unless that starts with it or the driver has `nodes`", async (t) => {
+  t.intercept(process, 'env', { value: { RINGHOLD_NODES } })
+  const rows: [variable: string, options: object, cache: string][] = [
+    ['shop', { name: 'sessions' }, 'shop-sessions'],
+    ['"shop"', { name: 'shop-sessions' }, 'shop-sessions'],
+    ['shop', { name: 'shop' }, 'shop'],
+    ['shop', { name: 'shopping' }, 'shop-shopping'],
+    ['shop-staging', { name: 'shop-sessions' }, 'shop-staging-shop-sessions'],
+    ['unstorage', {}, 'unstorage'],
+    ['n'.repeat(62), { name: 'a' }, `${'n'.repeat(62)}-a`],
+    ['shop', { name: 'sessions', nodes: fleet.urls }, 'sessions'],
+    ['', { nodes: fleet.urls }, 'unstorage'],
+    ['', { cache: client.cache('own') }, 'own'],
+  ]
+  for (const [variable, options, cache] of rows) {
+    process.env.RINGHOLD_UNSTORAGE_NAME = variable
+    t.equal(driverOf(t, options).getInstance().name, cache)
+  }
+})
+
+test('with RINGHOLD_NODES and no valid name, the driver throws at once, except in a build or in development', async (t) => {
+  const rows = [
+    ['', 'RINGHOLD_UNSTORAGE_NAME is not set'],
+    ['Shop', '"Shop"'],
+    ['n'.repeat(63), 'more than 64 characters'],
+  ]
+  t.intercept(process, 'env', { value: {} })
+  const warnings = t.capture(process, 'emitWarning', () => {})
+  for (const [name, message] of rows) {
+    const [create, error] = [() => driverOf(t, { name: 'a' }), { code: 'RINGHOLD_BAD_OPTION', message }]
+    Object.assign(process.env, { RINGHOLD_NODES: '', RINGHOLD_UNSTORAGE_NAME: name })
+    t.doesNotThrow(create)
+    process.env.RINGHOLD_NODES = RINGHOLD_NODES
+    t.throws(create, error)
+    const signs = [
+      [globalThis, 'defineNitroConfig', () => {}],
+      [process.env, 'NITRO_DEV_WORKER_ID', '1'],
+      [process.env, 'NODE_ENV', 'development'],
+    ] as const
+    for (const [holder, key, value] of signs) {
+      Reflect.set(holder, key, value)
+      t.throws(create().getInstance, error, key)
+      Reflect.deleteProperty(holder, key)
+    }
+  }
+  t.match(
+    warnings(),
+    { length: 1, 0: { args: [/RINGHOLD_UNSTORAGE_NAME is not set/] } },
+    'a library may hide the error',
+  )
 })
 
 test('an empty `nodes` counts as absent', async (t) => {
-  t.intercept(process, 'env', { value: { RINGHOLD_NODES } })
-  await client.cache('named').set('base:k', 'found')
+  t.intercept(process, 'env', { value: { RINGHOLD_NODES, RINGHOLD_UNSTORAGE_NAME } })
+  await client.cache('shop-named').set('base:k', 'found')
   for (const nodes of [undefined, null, '', ' ', [], [''], [null]])
     t.equal(await driverOf(t, { nodes, name: 'named', base: 'base' }).getItem('k'), 'found', JSON.stringify(nodes))
 })
 
 test('an option replaces its variable, and with `nodes` or `cache` no variable is read', async (t) => {
-  t.intercept(process, 'env', { value: { RINGHOLD_NODES, RINGHOLD_TOKEN: 'not a token' } })
+  t.intercept(process, 'env', { value: { RINGHOLD_NODES, RINGHOLD_UNSTORAGE_NAME, RINGHOLD_TOKEN: 'not a token' } })
   t.throws(() => driverOf(t, { token: '' }).getInstance(), { message: 'RINGHOLD_TOKEN' })
   t.equal(await driverOf(t, { token: 'rh_own' }).getItem('absent'), null)
   process.env.RINGHOLD_TLS_CA = 'absent.pem'
@@ -86,7 +142,7 @@ test('`ttl` and `ttlMs` set the default TTL, and 0, Infinity, null and an empty 
 })
 
 test("`dispose` creates no client, and ends the driver's calls unless the client is the application's", async (t) => {
-  t.intercept(process, 'env', { value: {} })
+  t.intercept(process, 'env', { value: { RINGHOLD_UNSTORAGE_NAME } })
   const [unused, used, given] = [driverOf(t, { failOpen: true }), driverOf(t), driverOf(t, { cache: client })]
   await unused.dispose()
   process.env.RINGHOLD_NODES = RINGHOLD_NODES
@@ -99,7 +155,7 @@ test("`dispose` creates no client, and ends the driver's calls unless the client
 
 test('the driver warns once of an outage if its own client fails open', async (t) => {
   const nodes = `http://127.0.0.1:${await freePorts(1)}`
-  t.intercept(process, 'env', { value: { RINGHOLD_NODES: nodes } })
+  t.intercept(process, 'env', { value: { RINGHOLD_NODES: nodes, RINGHOLD_UNSTORAGE_NAME } })
   const warnings = t.capture(process, 'emitWarning', () => {})
   await using own = new Ringhold({ nodes, failOpen: true })
   const rows: [options: object, result: string | null, warningCount: number][] = [

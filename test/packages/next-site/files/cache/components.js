@@ -1,4 +1,4 @@
 import { cacheComponentsHandler } from '@ringhold/sdk/next'
-import { client } from './client.js'
+import { client, site } from './client.js'
 
-export default cacheComponentsHandler(client.cache('components'))
+export default cacheComponentsHandler(client.cache(`${site}-components`))

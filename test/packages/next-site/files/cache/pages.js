@@ -1,4 +1,4 @@
 import { cacheHandler } from '@ringhold/sdk/next'
-import { client } from './client.js'
+import { client, site } from './client.js'
 
-export default cacheHandler(client.cache('pages'))
+export default cacheHandler(client.cache(`${site}-pages`))
