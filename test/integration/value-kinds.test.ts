@@ -1,4 +1,6 @@
 /** Each kind of member gives the result of its row in the table of values, on every path and in every format. */
+import { readFileSync } from 'node:fs'
+import { stripTypeScriptTypes } from 'node:module'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { Encoder } from '@msgpack/msgpack'
@@ -79,6 +81,16 @@ for (const format of Object.keys(codecs) as FormatName[])
     t.match(await calledWithInput(['restore', '--cache', client.name], dump, env), { code: 0 })
     t.ok(isSameValue(await client.getMany(written.keys()), [...written.values()]))
   })
+
+test("the manual's codec keeps the classes of a library", async (t) => {
+  const { client } = await stage(t, 'classes')
+  const [printed = ''] = /^\/\/ class-codec\.ts\n.*?(?=^```)/ms.exec(readFileSync('docs/values.md', 'utf8')) ?? []
+  const code = stripTypeScriptTypes(printed).replace('@ringhold/sdk', import.meta.resolve('@ringhold/sdk'))
+  const { codecKeeping } = await import(`data:text/javascript,${encodeURIComponent(code)}`)
+  const cache = client.cache(client.name, { codec: codecKeeping({ ObjectId }) })
+  const order = { ids: [new ObjectId('a')], at: new Date(0), note: { $class: ['ObjectId', 'b'] }, none: null }
+  for (const copy of [await cache.getOrSet('k', () => order), await cache.get('k')]) t.ok(isSameValue(copy, order))
+})
 
 test('each caller of a load gets its own nested stream, also from a Map', async (t) => {
   const { client } = await stage(t, 'nested-streams')

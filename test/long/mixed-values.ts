@@ -5,6 +5,7 @@ import * as fc from 'fast-check'
 import type { Test } from '#tap'
 import type { RollingFleet } from '../end-to-end/rolling-fleet.ts'
 import { freezableValues, typedValues } from '../sdk/typed-values.ts'
+import { isSameValue, temporalOf } from '../sdk/value-kinds.ts'
 import { seed } from '../seed.ts'
 import { releasedExports } from './released-build.ts'
 import { clientOptionsFor } from './rolling-upgrade.ts'
@@ -46,6 +47,20 @@ export async function checkMixedValues(t: Test, fleet: RollingFleet, release: st
     return isDeepStrictEqual(await current.get('k'), expected)
   }
   await t.resolves(fc.assert(fc.property(values, staysTheSame), { seed }), 'stored typed values keep their meaning')
+
+  // The upgrade step stores these kinds as strings until no process of the previous version runs.
+  const due = temporalOf('PlainDate', '2027-01-31')
+  const row = { at: new Date(0), due, link: new URL('http://a/'), pattern: /a/ }
+  const converted = { ...row, due: String(due), link: String(row.link), pattern: String(row.pattern) }
+  for (const writer of [previous, current]) {
+    await writer.set('k', converted)
+    for (const cache of [previous, current, previous])
+      t.strictSame([await cache.update('k', (it) => it), await cache.get('k')], [converted, converted], 'with the step')
+  }
+  await previous.set('k', { due })
+  t.strictSame(await current.get('k'), { due: String(due) }, 'an old entry keeps its strings')
+  await current.set('k', row)
+  t.ok(isSameValue(await current.get('k'), row), 'after the step')
 
   await previous.clear()
   await current.set('k', 1)
