@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers'
 import { Encoder } from '@msgpack/msgpack'
 import * as fc from 'fast-check'
 import { type Cache, Ringhold, type StandardSchema } from '#sdk/index.js'
+import { defaultAdmission } from '#sdk/near-cache/hot-values.js'
 import { patienceMs } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { called, calledWithInput } from '../cli/ringhold.ts'
@@ -40,11 +41,12 @@ const holders = fc
   )
 
 for (const format of Object.keys(codecs) as FormatName[])
-  test(`${format} gives the table's result through writes, loads, updates, channels, near caches and dumps`, async (t) => {
+  test(`${format} gives the table's result through writes, loads, updates, channels, copies and dumps`, async (t) => {
     const { client, env } = await stage(t, `kinds-${format.toLowerCase()}`, format)
     const near = client.cache(client.name, { nearCache: {} })
     const messages = (await client.subscribe(client.name))[Symbol.asyncIterator]()
     const written = new Map<string, unknown>()
+    const padding = 'x'.repeat(defaultAdmission.bytesMin)
     let keys = 0
 
     const isRefused = async (key: string, make: () => unknown) => {
@@ -66,6 +68,13 @@ for (const format of Object.keys(codecs) as FormatName[])
       copies.push((await messages.next()).value.value, await client.update(key, (stored) => stored))
       for (const _ of ['miss', 'hit']) copies.push(...(await near.getMany([key, `u${key}`])))
       copies.push(await client.getOrSet(`l${key}`, () => 'loaded again'), await client.get(key))
+      // Only a value of some size becomes hot.
+      await client.set(`h${key}`, [make(), padding])
+      for (const _ of ['cold', 'hot'])
+        for (const [copy] of (await Promise.all(
+          Array.from({ length: defaultAdmission.reads }, () => client.get(`h${key}`)),
+        )) as unknown[][])
+          copies.push(copy)
       return copies.every((copy) => isSameValue(copy, expected))
     }
     const followsTable = ({ make, results }: Kind, holderOf: (member: unknown) => unknown) => {
@@ -75,6 +84,7 @@ for (const format of Object.keys(codecs) as FormatName[])
     const examples = kinds.map((kind) => [kind, (it: unknown) => ({ it })] as [Kind, (it: unknown) => unknown[]])
     const property = fc.property(fc.constantFrom(...kinds), holders, followsTable)
     await t.resolves(fc.assert(property, { seed, examples, numRuns: kinds.length + sampledRuns(50) }))
+    t.equal(client.stats().hotValues.served > 0, format !== 'msgpack', 'hot values have served reads')
 
     const { stdout: dump } = await called(['dump', '--cache', client.name], env)
     await client.clear()
