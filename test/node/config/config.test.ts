@@ -40,7 +40,10 @@ test('sizes, ports and URLs are parsed and normalized', async (t) => {
       { RINGHOLD_SEEDS: '', RINGHOLD_PORT: '', RINGHOLD_NAME: '' },
       { seeds: [], port: 7001 },
     ],
-    [{ RINGHOLD_NODES: 'http://x', RINGHOLD_STATE_DIR: '/x', PATH: '/bin' }, { port: 7001 }],
+    [
+      { RINGHOLD_NODES: 'http://x', RINGHOLD_STATE_DIR: '/x', RINGHOLD_UNSTORAGE_NAME: 'shop', PATH: '/bin' },
+      { port: 7001 },
+    ],
   ]
   for (const [variables, expected] of rows) t.match(configOf(variables), expected, JSON.stringify(variables))
 })

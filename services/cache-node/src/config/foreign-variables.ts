@@ -7,6 +7,7 @@ const otherProgramsVariables = new Set([
   'RINGHOLD_NODES',
   'RINGHOLD_STATE_DIR',
   'RINGHOLD_TOKEN',
+  'RINGHOLD_UNSTORAGE_NAME',
 ])
 
 /**
