@@ -1,4 +1,4 @@
-/** Runs the manual's recipes for Nuxt with real builds, through an upgrade, a deploy, a purge, a rollback and an outage. */
+/** Runs the manual's recipes for Nuxt with real builds, through an upgrade, deploys, a purge and an outage. */
 import { mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createTestFleet } from '#node/testing/test-fleet.js'

@@ -81,8 +81,8 @@ export function withRinghold<Config extends object>(config: Config, options: Wit
 }
 
 /**
- * Checks the name when `next start` starts, because Next.js loads the handler for pages only on the first request. Builds
- * and test runners load the configuration too, so a server is recognized by the title that Next.js gives its process.
+ * Checks the name when `next start` starts, because Next.js loads the handler for pages only on the first request.
+ * Builds and test runners load the configuration too, so a server is recognized by the title of its process.
  */
 function checkNameOfServer(): void {
   if (!process.title.startsWith('next-server')) return

@@ -3,7 +3,7 @@
  *
  *      createStorage({ driver: ringholdDriver({ cache: client.cache('pages') }) })
  *
- *      useStorage().mount('sessions', ringholdDriver({ name: 'sessions' })) // needs RINGHOLD_NODES and RINGHOLD_UNSTORAGE_NAME
+ *      useStorage().mount('sessions', ringholdDriver({ name: 'sessions' })) // connects from the environment
  */
 import type { Cache } from '../cache-type.ts'
 import { codecOfCache } from '../codecs/codec.ts'
@@ -43,8 +43,8 @@ export interface UnstorageOptions extends Omit<RingholdOptions, 'nodes' | 'cache
   /**
    * The name of the cache that the driver's own client uses. Default: 'unstorage'.
    *
-   * Without `nodes`, the value of RINGHOLD_UNSTORAGE_NAME and a hyphen precede it, so that the environments of one build
-   * share nothing. A name that equals that value, or starts with it and a hyphen, is used as it is.
+   * Without `nodes`, the value of RINGHOLD_UNSTORAGE_NAME and a hyphen precede it, so that the environments of one
+   * build share nothing. A name that equals that value, or starts with it and a hyphen, is used as it is.
    */
   readonly name?: string | undefined
   /** The TTL in seconds for items that are stored without `ttl`. Default: no expiry. */
