@@ -1,13 +1,25 @@
 /**
  * Glob patterns for keys, with the syntax of Redis `KEYS`: `*` matches any text, `?` one character, `[a-c]` and
  * `[^a-c]` one character in or outside a set, and a backslash makes the next character literal.
+ *
+ * A key above 512 bytes is listed as its start and a hash. A pattern is compared only with that start, never with the
+ * hash, and so cannot judge some of these keys.
  */
+import { plural } from './output/format.ts'
+
+/** The length of the start that a shortened key keeps, as in the SDK's long-key.ts, which browsers cannot import. */
+const keptBytes = 447
+const hashSuffix = /#[0-9a-f]{64}$/
+const encoder = new TextEncoder()
+
+/** `unknown` means that the answer depends on the part of a long key that is not stored. */
+export type Verdict = 'match' | 'mismatch' | 'unknown'
 
 /** One element of a pattern: `*`, or a test for a single character. `literal` is set if only that character passes. */
 type Element = '*' | { readonly literal?: string; readonly accepts: (character: string) => boolean }
 
 export class KeyPattern {
-  /** The text with which every matching key starts. Nodes filter by it, so that fewer keys are transferred. */
+  /** The text with which every matching key starts. */
   readonly prefix: string
   /** Whether the pattern has no wildcard, and therefore matches only one key. */
   readonly isLiteral: boolean
@@ -18,6 +30,27 @@ export class KeyPattern {
     const literals = this.#elements.map((element) => (element === '*' ? undefined : element.literal))
     this.isLiteral = !literals.includes(undefined)
     this.prefix = (this.isLiteral ? literals : literals.slice(0, literals.indexOf(undefined))).join('')
+  }
+
+  /** The prefix by which nodes can filter, so that fewer keys are transferred. It also selects shortened keys. */
+  get storedPrefix(): string {
+    return keptStartOf(this.prefix)
+  }
+
+  /** Judges a key as the nodes list it. The whole shortened name, as pasted from a listing, names its key. */
+  judge(listed: string): Verdict {
+    const start = shortenedStartIn(listed)
+    if (start === undefined) return this.matches(listed) ? 'match' : 'mismatch'
+    const elements = this.#elements
+    if (listed === this.prefix || (elements.at(-1) === '*' && this.matches(start))) return 'match'
+    // The rest of the key can satisfy all that follows the first `*`, but only the start can satisfy what precedes it.
+    const characters = [...start]
+    const star = elements.indexOf('*')
+    if (star < 0 && elements.length <= characters.length) return 'mismatch'
+    const head = elements.slice(0, star < 0 ? characters.length : Math.min(star, characters.length))
+    return head.every((element, at) => element !== '*' && element.accepts(characters[at] as string))
+      ? 'unknown'
+      : 'mismatch'
   }
 
   /**
@@ -38,6 +71,29 @@ export class KeyPattern {
     }
     return elements.slice(next).every((element) => element === '*')
   }
+}
+
+/** Returns the pattern for all keys that start with a literal text. */
+export function patternOfPrefix(prefix: string): string {
+  return `${prefix.replace(/[*?[\\]/g, '\\$&')}*`
+}
+
+/** Says that some keys were left out, because the verdict on them is `unknown`. */
+export function skippedText(count: number): string {
+  return `${plural(count, 'key')} of over 512 bytes could not be compared and ${count === 1 ? 'was' : 'were'} skipped, because only the first ${keptBytes} bytes of such a key are stored`
+}
+
+/** Returns as much of a text as a shortened key keeps. */
+export function keptStartOf(text: string): string {
+  return text.slice(0, encoder.encodeInto(text, new Uint8Array(keptBytes)).read)
+}
+
+/** Returns the true start of a shortened key, or undefined for any other key. The start ends with a whole character. */
+function shortenedStartIn(listed: string): string | undefined {
+  const start = listed.replace(hashSuffix, '')
+  if (start === listed) return undefined
+  const bytes = encoder.encode(start).length
+  return bytes <= keptBytes && bytes > keptBytes - 4 ? start : undefined
 }
 
 /** Returns the warning for a `--prefix` that no key has, if it looks like a pattern, and otherwise undefined. */

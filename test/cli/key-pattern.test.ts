@@ -1,5 +1,7 @@
 import * as fc from 'fast-check'
 import { KeyPattern } from '#cli/key-pattern.js'
+import { storedKeyOf } from '#sdk/commands.js'
+import { defaultLimits } from '#sdk/protocol/limits.js'
 import { test } from '#tap'
 import { holds } from '../property.ts'
 
@@ -30,4 +32,37 @@ test('a pattern matches the same keys as the equivalent regular expression', asy
     return pattern.matches(key) === expected && (!expected || key.startsWith(pattern.prefix))
   })
   await holds(t, 'the results agree', agrees)
+})
+
+test('a shortened key is judged by its start, and never by its hash', async (t) => {
+  const key = `page:${'x'.repeat(600)}:draft`
+  const listed = storedKeyOf(key, defaultLimits)
+  const verdicts = {
+    match: ['*', 'page:*', 'p?ge:*x*', `${key.slice(0, 447)}*`, listed],
+    mismatch: ['user:*', 'user:*:draft', 'page:?', key.slice(0, 447)],
+    unknown: [
+      'page:*:draft',
+      'page:*[0-9a-f]',
+      '*#*',
+      '*draft*',
+      `${key.slice(0, 448)}*`,
+      `${listed.slice(0, 449)}*`,
+      key,
+    ],
+  }
+  for (const [verdict, patterns] of Object.entries(verdicts))
+    for (const text of patterns) t.equal(new KeyPattern(text).judge(listed), verdict, text.slice(-20))
+})
+
+test('a verdict on a shortened key is true of the whole key, and the nodes list every possible match', async (t) => {
+  const textOf = (...units: string[]) => fc.string({ unit: fc.constantFrom(...units), maxLength: 5 })
+  const parts = [textOf('a', '😀', '*', '?', '[0-9]', '#'), textOf('a', '😀', '#'), fc.integer({ min: 440, max: 448 })]
+  const isTrue = fc.property(...parts, (text, middle, length) => {
+    const start = 'x'.repeat(length)
+    const key = start + middle + 'a'.repeat(80)
+    const [pattern, listed] = [new KeyPattern(start + text), storedKeyOf(key, defaultLimits)]
+    if (!pattern.matches(key)) return pattern.judge(listed) !== 'match'
+    return pattern.judge(listed) !== 'mismatch' && listed.startsWith(pattern.storedPrefix)
+  })
+  await holds(t, 'the verdicts are true', isTrue)
 })

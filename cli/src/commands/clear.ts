@@ -6,7 +6,7 @@ import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { groupPrefix } from '../fleet/key-type.ts'
 import { withCache } from '../fleet/with-cache.ts'
-import { unmatchedPrefixWarning } from '../key-pattern.ts'
+import { keptStartOf, unmatchedPrefixWarning } from '../key-pattern.ts'
 import type { Report } from '../output/report.ts'
 import type { Selection } from './keys.ts'
 
@@ -54,6 +54,10 @@ export async function clearCache(context: Context, { cache, ...selection }: Sele
     return { wasEmpty, isUnmatched, keptGroups: prefix !== undefined && (await hasKeys(groupPrefix)) }
   })
   if (isUnmatched) context.warn(warning)
+  if (prefix !== undefined && keptStartOf(prefix) !== prefix)
+    context.warn(
+      'keys of over 512 bytes were compared only with the first 447 bytes of the prefix, because no more of them is stored',
+    )
   const what = prefix === undefined ? 'all keys' : `all keys with the prefix ${JSON.stringify(prefix)}`
   const exception = keptGroups
     ? ', except Redis keys that are grouped by hash tag; delete those with SCAN and DEL on the Redis port'

@@ -8,7 +8,7 @@ import type { Context, Shell } from '../context.ts'
 import { keyTypeOf } from '../fleet/key-type.ts'
 import { readStale, type StaleEntry, staleCheckMs, stateLabels } from '../fleet/stale-entries.ts'
 import { inspectCache } from '../fleet/with-cache.ts'
-import { KeyPattern, unmatchedPrefixWarning } from '../key-pattern.ts'
+import { KeyPattern, skippedText, unmatchedPrefixWarning } from '../key-pattern.ts'
 import { BatchedOutput } from '../output/batched-output.ts'
 import { isTerminal } from '../output/escaping.ts'
 import { jsonLine, type Report } from '../output/report.ts'
@@ -123,6 +123,7 @@ export async function listKeys(context: Context, search: Search): Promise<Report
   const { stdout } = context.terminal
   const output = new BatchedOutput(stdout)
   let isEmpty = true
+  let skipped = 0
   await inspectCache(context, cache, async (target) => {
     const print = (listed: ListedKey) => {
       isEmpty = false
@@ -130,7 +131,7 @@ export async function listKeys(context: Context, search: Search): Promise<Report
       const label = listed.state === undefined || search.types ? '' : `  (${stateLabels[listed.state]})`
       return output.add(context.format === 'json' ? jsonLine(listed) : `${type}${printable(listed.key)}${label}\n`)
     }
-    const keys = matchingKeys(target, search)
+    const keys = matchingKeys(target, search, { onUnknown: () => skipped++ })
     const isLabelled = search.stale && (context.format === 'json' || isTerminal(stdout))
     try {
       if (search.types || isLabelled) for await (const listed of described(target, keys, search)) await print(listed)
@@ -140,8 +141,9 @@ export async function listKeys(context: Context, search: Search): Promise<Report
     }
     await warnOfStale(context, target, search)
   })
+  if (skipped > 0) context.warn(skippedText(skipped))
   if (isEmpty && pattern === undefined) context.warn(unmatchedPrefixWarning(search.prefix))
-  const isExact = pattern !== undefined && new KeyPattern(pattern).isLiteral
+  const isExact = pattern !== undefined && skipped === 0 && new KeyPattern(pattern).isLiteral
   return isEmpty && isExact
     ? { note: 'No key has exactly this name. To search by prefix, end the pattern with *.' }
     : {}
@@ -150,16 +152,18 @@ export async function listKeys(context: Context, search: Search): Promise<Report
 export async function countKeys(context: Context, search: Search): Promise<Report> {
   const { cache, prefix, pattern } = search
   checkCacheName(cache)
+  let skipped = 0
   const count = await inspectCache(context, cache, async (target) => {
     let matches = 0
     if (pattern === undefined && !search.stale)
       matches = await target.count({ prefix, timeoutMs: context.explicitTimeoutMs })
-    else for await (const _key of matchingKeys(target, search)) matches++
+    else for await (const _key of matchingKeys(target, search, { onUnknown: () => skipped++ })) matches++
     await warnOfStale(context, target, search)
     return matches
   })
   if (count === 0 && pattern === undefined) context.warn(unmatchedPrefixWarning(prefix))
-  return { document: { cache, prefix, pattern, count }, text: String(count) }
+  if (skipped > 0) context.warn(skippedText(skipped))
+  return { document: { cache, prefix, pattern, count, ...(skipped > 0 && { skipped }) }, text: String(count) }
 }
 
 /** Warns if a search has left out entries that can still be served. It compares only the start of a long listing. */
@@ -168,7 +172,7 @@ async function warnOfStale(context: Context, target: Cache, search: Search): Pro
   const signal = AbortSignal.timeout(staleCheckMs)
   const sample = async (stale: boolean) => {
     const keys = new Set<string>()
-    for await (const key of matchingKeys(target, { ...search, stale }, signal))
+    for await (const key of matchingKeys(target, { ...search, stale }, { signal }))
       if (keys.add(key).size === sampledKeys) break
     return keys
   }
@@ -186,11 +190,17 @@ async function warnOfStale(context: Context, target: Cache, search: Search): Pro
 async function* matchingKeys(
   target: Cache,
   { prefix, pattern = '*', stale }: Search,
-  signal?: AbortSignal,
+  { signal, onUnknown }: { readonly signal?: AbortSignal; readonly onUnknown?: () => void },
 ): AsyncGenerator<string> {
   const glob = new KeyPattern(pattern)
-  for await (const key of target.keys({ prefix: prefix ?? (glob.prefix || undefined), includeStale: stale, signal })) {
-    if (pattern === '*' || glob.matches(key)) yield key
+  for await (const key of target.keys({
+    prefix: prefix ?? (glob.storedPrefix || undefined),
+    includeStale: stale,
+    signal,
+  })) {
+    const verdict = pattern === '*' ? 'match' : glob.judge(key)
+    if (verdict === 'match') yield key
+    else if (verdict === 'unknown') onUnknown?.()
   }
 }
 

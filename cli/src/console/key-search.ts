@@ -1,5 +1,5 @@
 /** The search of the console's Keys view. Nodes filter by prefix, and the page matches a pattern's remainder. */
-import { KeyPattern } from '../key-pattern.ts'
+import { KeyPattern, patternOfPrefix } from '../key-pattern.ts'
 
 /** The number of keys to request at once if a pattern may reject most of them. */
 const keysPerScan = 1_000
@@ -19,26 +19,25 @@ export class KeySearch {
   readonly prefix: string
   /** The number of keys that have been compared so far. */
   scanned = 0
-  /** Undefined if every key with the prefix matches. */
-  readonly #pattern: KeyPattern | undefined
+  /** The number of shortened keys among them that the search cannot judge. */
+  skipped = 0
+  /** Whether every key that is stored with the prefix matches, and no other. */
+  readonly isPrefix: boolean
+  readonly #pattern: KeyPattern
   readonly #found: string[] = []
   #cursor: string | undefined
   #isAtEnd = false
 
   /** An empty text matches all keys. */
   constructor({ by, text }: KeyQuery) {
-    const pattern = by === 'pattern' && text !== '' ? new KeyPattern(text) : undefined
-    this.prefix = pattern?.prefix ?? text
-    this.#pattern = text === `${this.prefix.replace(/[*?[\\]/g, '\\$&')}*` ? undefined : pattern
-  }
-
-  /** Whether every key with the prefix matches. */
-  get isPrefix(): boolean {
-    return this.#pattern === undefined
+    const glob = by === 'pattern' && text !== '' ? text : patternOfPrefix(text)
+    this.#pattern = new KeyPattern(glob)
+    this.prefix = this.#pattern.storedPrefix
+    this.isPrefix = glob === patternOfPrefix(this.prefix)
   }
 
   matches(key: string): boolean {
-    return this.#pattern?.matches(key) ?? key.startsWith(this.prefix)
+    return this.#pattern.judge(key) === 'match'
   }
 
   get isDone(): boolean {
@@ -63,7 +62,9 @@ export class KeySearch {
           ...(this.#cursor !== undefined && { cursor: this.#cursor }),
         }),
       )
-      this.#found.push(...keys.filter((key) => this.matches(key)))
+      const { match = [], unknown = [] } = Object.groupBy(keys, (key) => this.#pattern.judge(key))
+      this.#found.push(...match)
+      this.skipped += unknown.length
       this.scanned += keys.length
       this.#cursor = cursor
       this.#isAtEnd = cursor === undefined
