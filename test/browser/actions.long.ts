@@ -283,7 +283,7 @@ test("the console's actions", async (t) => {
       await button(page, 'Close').click()
       await route.abort()
     })
-    await press(page, 'Delete', 'Key “session” in cache “changing”: The delete failed.')
+    await press(page, 'Delete', 'Key “session” in cache “changing”: The key may have been deleted.')
   })
 
   await client

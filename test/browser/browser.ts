@@ -4,10 +4,19 @@ import { patienceMs } from '#support/until.ts'
 import type { Test } from '#tap'
 
 const executablePath = process.env.CHROMIUM ?? '/usr/bin/chromium'
+/** With these, Chromium makes no connections of its own. */
+const offlineFlags = [
+  '--disable-gpu',
+  '--disable-quic',
+  '--no-first-run',
+  '--disable-background-networking',
+  '--disable-component-update',
+  '--disable-sync',
+]
 
 export async function startBrowser(t: Test): Promise<Browser> {
   // Chromium's sandbox does not start under root, and CI runs as root.
-  const browser = await chromium.launch({ executablePath, args: ['--no-sandbox'] })
+  const browser = await chromium.launch({ executablePath, args: ['--no-sandbox', ...offlineFlags] })
   t.teardown(() => browser.close())
   return browser
 }

@@ -143,6 +143,8 @@ test('the console shows collections, stale entries, limiters and locks', async (
       await page.getByText(/^Version/).waitFor()
       await page.getByText('Showing 3 keys.').waitFor()
       await button(page, '“”').click()
+      await press(page, 'Remove member', 'Nothing was removed.')
+      page.once('dialog', (dialog) => dialog.accept())
       await press(page, 'Remove member', 'Showing 2 keys.')
       t.notOk(await page.locator('.entry').isVisible(), 'the key is deleted with its last member')
     }

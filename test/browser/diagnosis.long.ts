@@ -120,7 +120,9 @@ test('the console answers the five questions', async (t) => {
 
     await t.test('recent refusals are in the headline, and the overview counts them', async (t) => {
       await redis.all('LPUSH queue job', `SET large ${'x'.repeat(2 ** 20 + 1)}`)
-      await headline.getByText('Refused in the last 5 minutes: lpush and writes that are too large.').waitFor()
+      await headline
+        .getByText('Refused in the last 5 minutes: the Redis command “lpush”; writes that are too large.')
+        .waitFor()
       await headline.locator('a[href="#overview"]').click()
       await page.getByText('Writes that were too large: 1.').waitFor()
       t.match(await rowOf(page, 'lpush').textContent(), /lpush1/)

@@ -13,11 +13,9 @@ import { type Test, test } from '#tap'
 import { called, startFleet, stateFolder } from '../cli/ringhold.ts'
 import { endNode } from '../node/end-node.ts'
 import { startBrowser, withPage } from './browser.ts'
-import { button, checkView, consoleOf, input, openView, press } from './console-page.ts'
+import { button, checkView, consoleOf, headline, input, openView, press } from './console-page.ts'
 
 const bin = fileURLToPath(new URL('../../cli/bin/ringhold.js', import.meta.url))
-
-const headline = (page: Page, text: string | RegExp) => page.locator('#condition', { hasText: text }).waitFor()
 
 /** Runs `ringhold console`, and returns its address with the console key. */
 async function startConsole(t: Test, words: readonly string[], env: NodeJS.ProcessEnv = {}) {
@@ -144,6 +142,13 @@ test('the console of a local fleet', async (t) => {
       t.ok(lost > 0 && lost < 5_000)
       t.match(await log.textContent(), `${lost.toLocaleString('en-US')} of the experiment's 5,000 keys were lost.`)
       await checkView(t, page, 'experiment')
+      await page.unroute('**/supervisor')
+      await page.reload()
+      await press(
+        page,
+        'Start node-2',
+        `${lost.toLocaleString('en-US')} of the experiment's 5,000 keys are missing. This step lost none`,
+      )
     }
     await withPage(t, browser, { use, allowsFailedRequests: true })
   })
@@ -156,12 +161,15 @@ test('the console of a local fleet', async (t) => {
       await openView(page, 'experiment')
       await button(page, 'Kill node-1').click()
       await headline(page, /^All nodes are down\.$/)
-      await page.getByText(/All nodes are down\. All of the experiment's [\d,]+ keys were lost\./).waitFor()
+      await page.getByText(/All nodes are down\. All of the experiment's 5,000 keys were lost\./).waitFor()
       t.notMatch(await page.locator('main').innerText(), /alive|replicas|\bup\b/)
+      t.equal(await page.evaluate('document.activeElement.id'), 'main', 'the focus stays in the view')
       await page.reload()
+      await openView(page, 'events')
+      await page.getByText('No node responds to the console.').first().waitFor()
       for (const view of ['overview', 'events', 'experiment']) {
         await openView(page, view)
-        await page.getByText(/Start a node here, or run: .* start node-1$/).waitFor()
+        await page.getByText(/Start a node here, or run: RINGHOLD_STATE_DIR=\S+ .* start node-1$/).waitFor()
         t.equal(await page.getByRole('button', { name: /^Start node-/ }).count(), 3, view)
       }
       await checkView(t, page, 'all nodes down')

@@ -21,6 +21,7 @@ import { readStale, type StaleEntry } from '../fleet/stale-entries.ts'
 import { collectionPreviewOf, elementsOf, keyGone } from './collection-pages.ts'
 import { type EntryFacts, factsOf } from './entry-facts.ts'
 import { groupedKeysOf, groupPreviewOf } from './groups.ts'
+import { checkTypedTags } from './typed-tags.ts'
 import { badEdit, bytesOf, checkJson, type TextEncoding, textOf } from './value-text.ts'
 
 /**
@@ -170,13 +171,7 @@ async function checkValue(value: Uint8Array, contentType: string): Promise<void>
   if (type !== undefined && collectionJsonOf(type, value) === undefined)
     throw badEdit(`the value is not a valid ${type.noun}, so it needs another content type than ${contentType}`)
   checkJson(value, contentType)
-  // The import is lazy, because it would slow down the start of every command.
-  const { typedJson } = await import('@ringhold/sdk')
-  try {
-    if (contentType === typedJson.contentType) typedJson.decode(value)
-  } catch (error) {
-    throw badEdit(`the value has a tag that the SDK cannot read: ${(error as Error).message}`)
-  }
+  await checkTypedTags(value, contentType)
 }
 
 function collectionTypeFor(encoding: Encoding | undefined): CollectionType | undefined {

@@ -6,6 +6,7 @@
  *                                       └─────► sample, every 5 s           the last 180 are kept
  */
 
+import { randomUUID } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Topology } from '@ringhold/sdk/internal/protocol'
 import { FleetFollower } from '../fleet/follower.ts'
@@ -17,14 +18,16 @@ import {
   timedOutReason,
 } from '../fleet/node-api.ts'
 import { type Rates, ratesOf, sumOf } from '../fleet/rates.ts'
-import { type Survey, surveyFleet } from '../fleet/survey.ts'
+import { NoNodesError, type Survey, surveyFleet } from '../fleet/survey.ts'
 import type { Addressing, Target } from '../fleet/target.ts'
+import { EventWatch } from './event-watch.ts'
 import { EvictionWatch } from './eviction-watch.ts'
 import { type LocalNode, type Loss, lossOf } from './fleet-loss.ts'
-import { type FleetSnapshot, metricsOf, type NodeMetrics, snapshotOf } from './fleet-snapshot.ts'
+import { type FleetSnapshot, metricsOf, type NodeMetrics, snapshotOf, withDeaths } from './fleet-snapshot.ts'
 import { GapWatch } from './gap-watch.ts'
 import { type Latency, latencyOf, recordedBetween } from './latency.ts'
 import { RefusalWatch } from './refusal-watch.ts'
+import { isDoubted, SilenceWatch } from './silence-watch.ts'
 
 /**
  * The polling interval while a console page is open. With no page open, the feed polls only every five seconds, to
@@ -43,12 +46,12 @@ const answerMsMax = 1_000
 const tokenCheckMsMax = 5_000
 /**
  * Maximum age of a node's cached topology and statistics. They are used when a request to the node times out, so that a
- * slow node is not immediately shown as unreachable.
+ * slow node is not shown as unreachable before the fleet suspects it.
  */
 const staleViewMsMax = 5_000
 /**
  * Minimum pause between polls, as a multiple of the previous poll's duration. It limits the polling load on a large
- * fleet, where each poll is slow.
+ * fleet, where each poll is slow. The wait for a node that times out does not count.
  */
 const restPerWork = 1
 /** Rates are averaged over this window, because rates over a single second fluctuate too much. */
@@ -83,6 +86,12 @@ export interface FleetState {
   readonly processes: readonly LocalNode[]
 }
 
+/** The nodes' responses to one poll, with the statistics by node name. */
+interface Poll {
+  readonly survey: Survey
+  readonly stats: ReadonlyMap<string, NodeStats | undefined>
+}
+
 interface Measurement {
   readonly stats: NodeStats
   readonly metrics: NodeMetrics
@@ -96,6 +105,8 @@ interface Reading {
 }
 
 export class FleetFeed {
+  /** Changes with the access token, and with each start of the console. Pages then drop what they have read. */
+  session: string = randomUUID()
   readonly #seeds: () => readonly string[]
   readonly #addressing: Addressing
   readonly #askSupervisor: FeedOptions['askSupervisor']
@@ -103,12 +114,16 @@ export class FleetFeed {
   readonly #follower = new FleetFollower()
   readonly #refusals = new RefusalWatch()
   readonly #gaps = new GapWatch()
+  readonly #silences = new SilenceWatch()
   /** Recent statistics by node name, oldest first. */
   #readings = new Map<string, readonly Reading[]>()
   #token: string | undefined
   #views = new Map<string, { readonly at: number; readonly view: Topology }>()
   #evictions = new EvictionWatch()
+  #events = new EventWatch()
   #last: FleetState = { processes: [] }
+  /** When the poll that gave `#last` began. */
+  #lastStartedAt = 0
   #readAt = Number.NEGATIVE_INFINITY
   /** The request to the supervisor that is in flight. */
   #status: Promise<readonly LocalNode[]> | undefined
@@ -140,24 +155,44 @@ export class FleetFeed {
     return this.#token
   }
 
-  /** Switches to another access token. Rejects, and keeps the current one, unless a node accepts it. */
+  /** The options for a page's requests to the nodes. These do not wait for a node that the fleet has given up. */
+  requestOptions(timeoutMs: number): RequestOptions {
+    return { ...this.#pollOptions, timeoutMs, signalFor: this.#silences.signalFor }
+  }
+
+  /**
+   * Switches to another access token, or to none, and discards what was read with the current one. Rejects, and changes
+   * nothing, if no node accepts the new access token.
+   */
   async useToken(token: string | undefined): Promise<void> {
-    await surveyFleet(this.targets, { ...this.#requestOptions, token, timeoutMs: tokenCheckMsMax })
+    if (token !== undefined) await surveyFleet(this.targets, { ...this.requestOptions(tokenCheckMsMax), token })
     this.#token = token
+    this.session = randomUUID()
+    this.#last = { processes: this.#last.processes }
+    this.#readings = new Map()
     this.#evictions = new EvictionWatch()
+    this.#events.close()
+    this.#events = new EventWatch()
     if (!this.#isWorking) this.#schedule(0)
+  }
+
+  get events(): Pick<EventWatch, 'revision' | 'read'> {
+    return this.#events
   }
 
   /** Returns the latest state, and the samples that are newer than `after`. The feed polls faster while it is read. */
   read(after: number): FleetState & { readonly samples: readonly Sample[] } {
     if (!this.#isWatched && !this.#isWorking) this.#schedule(0)
     this.#readAt = performance.now()
-    return { ...this.#last, samples: this.#samples.filter(({ at }) => at > after) }
+    // A poll waits for a silent node, so the events are the first to tell of its death.
+    const picture = this.#last.picture && withDeaths(this.#last.picture, this.#events.deathsSince(this.#lastStartedAt))
+    return { ...this.#last, ...(picture && { picture }), samples: this.#samples.filter(({ at }) => at > after) }
   }
 
   close(): void {
     this.#isClosed = true
     clearTimeout(this.#timer)
+    this.#events.close()
   }
 
   get #isWatched(): boolean {
@@ -174,19 +209,21 @@ export class FleetFeed {
     const startedAt = performance.now()
     // The processes come first, so that a snapshot never shows a node as alive after its process has ended.
     const processes = await this.#fetchProcesses()
-    const hasToken = this.#token !== undefined
-    this.#last = await this.#fetchSnapshot().then(
-      (picture) => ({ picture, processes }),
-      (error: Error) => ({ loss: lossOf(error, hasToken, processes), processes }),
-    )
+    const { session } = this
+    const poll = await this.#poll().catch((error: Error) => error)
     this.#isWorking = false
+    // A poll that began with the previous access token may have names that the current one must not see.
+    if (this.#isClosed || session !== this.session) return this.#schedule(0)
+    this.#last = { ...this.#stateOf(poll, processes), processes }
+    this.#lastStartedAt = startedAt
     const tookMs = performance.now() - startedAt
+    const hasTimeout = !(poll instanceof Error) && poll.survey.members.some(({ silence }) => silence === timedOutReason)
     const isCalm = this.#last.picture?.condition.level === 'good'
     const everyMs = !this.#isWatched ? sampleMs : isCalm ? roundMs : busyRoundMs
-    this.#schedule(Math.max(everyMs - tookMs, tookMs * restPerWork))
+    this.#schedule(Math.max(everyMs - tookMs, (tookMs - (hasTimeout ? answerMsMax : 0)) * restPerWork))
   }
 
-  get #requestOptions(): RequestOptions {
+  get #pollOptions(): RequestOptions {
     return { timeoutMs: answerMsMax, token: this.#token, ...this.#addressing }
   }
 
@@ -202,12 +239,34 @@ export class FleetFeed {
     return Promise.race([this.#status, pause(answerMsMax, this.#last.processes, { ref: false })])
   }
 
-  async #fetchSnapshot(): Promise<FleetSnapshot> {
-    const survey = this.#withRecentViews(await this.#follower.survey(this.#seeds(), this.#requestOptions))
+  async #poll(): Promise<Poll> {
+    const options = this.#pollOptions
+    const survey = await this.#follower.survey(this.#seeds(), options)
+    this.#silences.update(survey.members)
+    const answers = survey.members
+      .filter(({ view }) => view !== undefined)
+      .map(async ({ name, target }) => [name, await fetchStats(target, options).catch(() => undefined)] as const)
+    return { survey, stats: new Map(await Promise.all(answers)) }
+  }
+
+  #stateOf(poll: Poll | Error, processes: readonly LocalNode[]): Omit<FleetState, 'processes'> {
+    try {
+      if (poll instanceof Error) throw poll
+      return { picture: this.#snapshotOf(poll) }
+    } catch (error) {
+      this.#silences.update([])
+      if (error instanceof NoNodesError) this.#events.lose()
+      return { loss: lossOf(error as Error, this.#token !== undefined, processes) }
+    }
+  }
+
+  #snapshotOf(poll: Poll): FleetSnapshot {
+    const survey = this.#withRecentViews(poll.survey)
+    this.#events.follow(survey, this.#pollOptions)
     // The snapshot does not wait for the misses. Without an open page, they are requested only to clear a notice.
     if (this.#isWatched || this.#evictions.caches.length > 0)
-      void this.#evictions.poll(this.targets, this.#requestOptions)
-    const measured = await this.#measure(survey)
+      void this.#evictions.poll(this.targets, this.requestOptions(answerMsMax))
+    const measured = this.#measure(survey, poll.stats)
     this.#sample(measured)
     const figures = new Map([...measured].map(([name, { metrics }]) => [name, metrics]))
     const stats = [...measured.values()].map((each) => each.stats)
@@ -221,7 +280,7 @@ export class FleetFeed {
     const now = performance.now()
     const patient = members.map((member) => {
       if (member.view) this.#views.set(member.name, { at: now, view: member.view })
-      if (member.view || member.silence !== timedOutReason) return member
+      if (member.view || member.silence !== timedOutReason || isDoubted(member)) return member
       const before = this.#views.get(member.name)
       return before && now - before.at < staleViewMsMax ? { ...member, view: before.view, silence: undefined } : member
     })
@@ -229,18 +288,12 @@ export class FleetFeed {
     return { ...survey, members: patient }
   }
 
-  async #measure({ members }: Survey): Promise<Map<string, Measurement>> {
-    const present = members.filter(({ view }) => view !== undefined)
-    const answers = await Promise.all(
-      present.map(async (member) => ({
-        name: member.name,
-        stats: await fetchStats(member.target, this.#requestOptions).catch(() => undefined),
-      })),
-    )
+  #measure({ members }: Survey, answers: Poll['stats']): Map<string, Measurement> {
     const at = performance.now()
     const readings = new Map<string, readonly Reading[]>()
     const measured = new Map<string, Measurement>()
-    for (const { name, stats } of answers) {
+    for (const { name } of members.filter(({ view }) => view !== undefined)) {
+      const stats = answers.get(name)
       const known = this.#readings.get(name) ?? []
       const last = stats ? { at, stats } : known.at(-1)
       if (!last || at - last.at > staleViewMsMax) continue

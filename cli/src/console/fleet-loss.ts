@@ -1,7 +1,9 @@
 /** Explains why the console has no snapshot of its fleet, and what the user can do about it. */
+import { resolve } from 'node:path'
 import type { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { errorCodeOf } from '../exit-code.ts'
 import { ownCommand } from '../fleet/own-command.ts'
+import { shellSyntax } from '../local-fleet/shell-syntax.ts'
 import type { NodeRecord } from '../local-fleet/state-folder.ts'
 import { messageOf } from '../output/advice.ts'
 
@@ -33,7 +35,7 @@ export function lossOf(error: Error, hasToken: boolean, processes: readonly Loca
     return { text: 'No node responds.', advice, detail: messageOf(error) }
   }
   if (processes.every(({ phase }) => phase !== 'running' && phase !== 'frozen')) {
-    const advice = `The entries in their memory are gone. Start a node here, or run: ${ownCommand()} start ${first.name}`
+    const advice = `The entries in their memory are gone. Start a node here, or run: ${localCommand()} start ${first.name}`
     return { text: 'All nodes are down.', advice, areAllDown: true }
   }
   return {
@@ -42,4 +44,11 @@ export function lossOf(error: Error, hasToken: boolean, processes: readonly Loca
     // The error would advise starting a local fleet, but this one is running.
     detail: ((error as RingholdError).facts?.detail ?? error.message).replace(/\. To start a local fleet.*/, ''),
   }
+}
+
+/** Returns the command with which another terminal reaches this local fleet. */
+function localCommand(): string {
+  const folder = process.env.RINGHOLD_STATE_DIR
+  const { assign, quote } = shellSyntax()
+  return folder ? `${assign('RINGHOLD_STATE_DIR', quote(resolve(folder)))} ${ownCommand()}` : ownCommand()
 }

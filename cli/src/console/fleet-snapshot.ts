@@ -17,7 +17,7 @@ import type { PubSubStats } from '../fleet/pubsub-activity.ts'
 import type { Rates } from '../fleet/rates.ts'
 import { mergeMembers, type Survey, shownStatus, viewsOf } from '../fleet/survey.ts'
 import { listText, plural } from '../output/format.ts'
-import { recentMs } from './refusal-watch.ts'
+import { oversized, recentMs } from './refusal-watch.ts'
 
 /** The statistics of one node. Rates are per second. */
 export interface NodeMetrics extends Rates {
@@ -58,6 +58,8 @@ export interface FleetSnapshot {
   readonly ring?: string
   /** All nodes, sorted by name. */
   readonly nodes: readonly NodeSnapshot[]
+  /** Whether the nodes have access tokens, even if they also serve clients without one. */
+  readonly hasTokens: boolean
   readonly condition: Condition
   readonly notices: readonly Notice[]
   /** What the loss of a node, a machine and a zone would cost, in one sentence each. */
@@ -154,6 +156,7 @@ export function snapshotOf(
     copies,
     ...(ring !== undefined && { ring }),
     nodes,
+    hasTokens: stats.some(({ access }) => access?.hasTokens),
     condition,
     survival: survivalSentences(survival),
     risks,
@@ -171,6 +174,18 @@ export function snapshotOf(
     recentGaps: recent.gaps,
     ...names,
   }
+}
+
+/** Returns a snapshot in which the members that the fleet has declared dead since it was taken are dead. */
+export function withDeaths(snapshot: FleetSnapshot, names: readonly string[]): FleetSnapshot {
+  const hasDied = (node: NodeSnapshot) => node.isOnRing && names.includes(node.name)
+  if (!snapshot.nodes.some(hasDied)) return snapshot
+  const nodes = snapshot.nodes.map(
+    (node): NodeSnapshot => (hasDied(node) ? { ...node, status: 'dead', isOnRing: false } : node),
+  )
+  // Nothing is known yet about the new ring or its copies.
+  const { ring: _ring, ...rest } = snapshot
+  return { ...rest, nodes, condition: conditionOf(nodes, snapshot.copies, ['the ring has changed']) }
 }
 
 /** Returns a snapshot without the names of caches and keys, which can be secrets such as session IDs. */
@@ -198,9 +213,16 @@ export function noticesOf(shortOfMemory: readonly string[], { refusals }: FleetS
   return notices
 }
 
-function refusalNotices(names: readonly string[]): Notice[] {
+export function refusalNotices(names: readonly string[]): Notice[] {
   if (names.length === 0) return []
-  return [{ view: 'overview', text: `Refused in the last ${recentMs / 60_000} minutes: ${listText(names)}.` }]
+  // The nodes count all commands that Redis does not have either as "other".
+  const commands = names.filter((name) => name !== oversized && name !== 'other').map((name) => `“${name}”`)
+  const kinds = [
+    commands.length > 0 ? `the Redis ${commands.length === 1 ? 'command' : 'commands'} ${listText(commands)}` : [],
+    names.includes('other') ? 'unknown Redis commands' : [],
+    names.includes(oversized) ? oversized : [],
+  ]
+  return [{ view: 'overview', text: `Refused in the last ${recentMs / 60_000} minutes: ${kinds.flat().join('; ')}.` }]
 }
 
 function gapNotices(gaps: number): Notice[] {

@@ -34,6 +34,25 @@ export function formatJson(stored: string): FormattedJson | undefined {
   }
 }
 
+/** Returns whether a content type promises JSON. */
+export function isJsonType(contentType: string): boolean {
+  return /^\s*(application\/|[^;]*\+)json\s*(;|$)/i.test(contentType)
+}
+
+/** Returns why an edit is not JSON, if the stored text is a JSON object or array, and otherwise undefined. */
+export function brokenJsonReason(stored: string, edited: string): string | undefined {
+  return /^\s*[{[]/.test(stored) && syntaxErrorOf(stored) === undefined ? syntaxErrorOf(edited) : undefined
+}
+
+function syntaxErrorOf(text: string): string | undefined {
+  try {
+    JSON.parse(text)
+    return undefined
+  } catch (error) {
+    return (error as Error).message
+  }
+}
+
 function tokensOf(text: string): readonly string[] | undefined {
   try {
     JSON.parse(text)

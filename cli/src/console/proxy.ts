@@ -1,5 +1,5 @@
 /** Proxies the page's API requests to a node unchanged. The console implements no cache commands itself. */
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import { setTimeout as pause } from 'node:timers/promises'
 import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { errorCodeOf } from '../exit-code.ts'
 import { httpClient, type NodeResponse } from '../fleet/http-client.ts'
@@ -10,11 +10,8 @@ import { headersFor, type Target } from '../fleet/target.ts'
 const answerMsMax = 60_000
 /** Timeout for checking which node responds at an address. */
 const checkMsMax = 5_000
-/**
- * How long an event stream stays open. A browser has only six connections to the console for all its tabs, so no tab may
- * keep one.
- */
-const streamMs = 250
+/** How long that check waits for one node before it also tries the next. */
+const hedgeMs = 250
 
 export interface ProxyRequest {
   readonly method: string
@@ -33,12 +30,7 @@ export async function proxyRequest(question: ProxyRequest, targets: readonly Tar
   const { method, path, body, token } = question
   const send = await httpClient()
   const silences: string[] = []
-  for (const target of targets) {
-    const objection = await objectionTo(target, token)
-    if (objection !== undefined) {
-      silences.push(`${target.url}: ${objection}`)
-      continue
-    }
+  for await (const target of checkedTargets(targets, token, silences)) {
     try {
       return await send(`${target.url}${path}`, {
         method,
@@ -58,55 +50,36 @@ export async function proxyRequest(question: ProxyRequest, targets: readonly Tar
 }
 
 /**
- * Proxies a node's event stream to the page for `streamMs`. Browsers reconnect automatically, and their `Last-Event-ID`
- * header is forwarded, so they miss no event.
- */
-export async function proxyEvents(
-  page: IncomingMessage,
-  response: ServerResponse,
-  { targets, token }: { readonly targets: readonly Target[]; readonly token: string | undefined },
-): Promise<void> {
-  const listening = new AbortController()
-  response.on('close', () => listening.abort())
-  const send = await httpClient()
-  const lastEventId = page.headers['last-event-id']
-  for (const target of targets) {
-    if ((await objectionTo(target, token)) !== undefined) continue
-    const headers = {
-      ...headersFor(target, token),
-      ...(lastEventId !== undefined && { 'last-event-id': String(lastEventId) }),
-    }
-    const opening = new AbortController()
-    const timer = setTimeout(() => opening.abort(), answerMsMax)
-    const signal = AbortSignal.any([listening.signal, opening.signal])
-    const answer = await send(`${target.url}/v1/events`, { headers, signal }).catch(() => undefined)
-    clearTimeout(timer)
-    if (answer?.statusCode !== 200) {
-      await answer?.body.dump()
-      continue
-    }
-    response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' })
-    const { body } = answer
-    const end = () => {
-      body.unpipe(response)
-      response.end()
-    }
-    body.on('error', end).pipe(response, { end: false })
-    body.on('end', end)
-    setTimeout(end, streamMs).unref()
-    return
-  }
-  throw new RingholdError('RINGHOLD_NO_NODES')
-}
-
-/**
  * Returns the seeds for a client of the fleet: the first target that leads to it, or all of them if the fleet is not
  * known yet. Rejects with RINGHOLD_NO_NODES if no target leads to the fleet.
  */
 export async function clientSeedsOf(targets: readonly Target[], token: string | undefined): Promise<string[]> {
   if (targets.every(({ identity }) => identity === undefined)) return targets.map(({ url }) => url)
-  for (const target of targets) if ((await objectionTo(target, token)) === undefined) return [target.url]
+  for await (const target of checkedTargets(targets, token, [])) return [target.url]
   throw new RingholdError('RINGHOLD_NO_NODES')
+}
+
+/**
+ * Yields the targets that may get a request, and adds the objections to the others to `silences`. A node that has just
+ * fallen silent does not hold up the next ones.
+ */
+async function* checkedTargets(targets: readonly Target[], token: string | undefined, silences: string[]) {
+  const waiting = [...targets]
+  const checks = new Map<Target, Promise<readonly [Target, string | undefined]>>()
+  while (waiting.length + checks.size > 0) {
+    const next = waiting.shift()
+    if (next)
+      checks.set(
+        next,
+        objectionTo(next, token).then((objection) => [next, objection]),
+      )
+    const hedge = waiting.length > 0 ? [pause(hedgeMs, undefined, { ref: false })] : []
+    const [target, objection] = (await Promise.race([...checks.values(), ...hedge])) ?? []
+    if (target === undefined) continue
+    checks.delete(target)
+    if (objection === undefined) yield target
+    else silences.push(`${target.url}: ${objection}`)
+  }
 }
 
 /**

@@ -4,7 +4,7 @@ import type { NodeStats } from '../fleet/node-api.ts'
 /** How long the console shows a refusal or a gap as recent. */
 export const recentMs = 5 * 60_000
 /** Stands for the writes that were too large, among the names of refused commands. */
-const oversized = 'writes that are too large'
+export const oversized = 'writes that are too large'
 
 type Counts = Pick<NodeStats, 'node' | 'uptimeMs' | 'refusedCommands' | 'oversizedWrites'>
 

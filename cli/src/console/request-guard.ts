@@ -29,12 +29,9 @@ export class RequestGuard {
       throw refused('the console does not accept cross-origin requests')
   }
 
-  /**
-   * Returns whether a request has the console key. An event stream passes the key in the query parameter `key`, because
-   * `EventSource` cannot send headers.
-   */
-  hasKey({ headers }: IncomingMessage, url: URL): boolean {
-    const given = Buffer.from(String(headers[keyHeader] ?? url.searchParams.get('key')))
+  /** Returns whether a request has the console key. */
+  hasKey({ headers }: IncomingMessage): boolean {
+    const given = Buffer.from(String(headers[keyHeader]))
     const key = Buffer.from(this.key)
     return given.length === key.length && timingSafeEqual(given, key)
   }

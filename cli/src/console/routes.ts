@@ -35,7 +35,7 @@ export type Handler =
 /** The proxied routes all return JSON and never a raw stored value, which a browser might render as HTML. */
 const routes: readonly (readonly [method: string, path: RegExp, Handler, Access])[] = [
   ['GET', /^\/feed$/, 'feed', 'public'],
-  ['GET', /^\/v1\/events$/, 'events', 'read'],
+  ['GET', /^\/events$/, 'events', 'read'],
   ['GET', /^\/v1\/caches(\/[^/]+\/(keys|count))?$/, 'proxy', 'read'],
   ['DELETE', /^\/v1\/caches\/[^/]+\/keys$/, 'proxy', 'change'],
   // A batch that contains a write needs `change` access too, which the batch handler checks.

@@ -1,12 +1,13 @@
 /** Converts stored bytes to the text of a form field and back, without losing a byte. */
 import { isUtf8 } from 'node:buffer'
 import { RingholdError } from '@ringhold/sdk/internal/protocol'
+import { isJsonType } from './json-layout.ts'
 
 /**
  * Browsers turn every line break of a text field into LF, so `crlf` marks text whose line breaks must be turned back into
- * CRLF.
+ * CRLF. `mixed` is text with any other use of CR, which is shown as the symbol ␍.
  */
-export type TextEncoding = 'text' | 'crlf' | 'base64'
+export type TextEncoding = 'text' | 'crlf' | 'mixed' | 'base64'
 
 /** The name, value or score of a collection's element. `number` and `json` are text that is validated on saving. */
 export interface Cell {
@@ -16,7 +17,7 @@ export interface Cell {
   readonly codec?: string | undefined
 }
 
-const formats: readonly unknown[] = ['text', 'crlf', 'base64', 'number', 'json'] satisfies Cell['format'][]
+const formats: readonly unknown[] = ['text', 'crlf', 'mixed', 'base64', 'number', 'json'] satisfies Cell['format'][]
 const codecName = /^[\w.+-]+\/[ -~]+$/
 
 /** Returns bytes as text if a text field can hold them without loss, and as base64 otherwise. */
@@ -26,12 +27,14 @@ export function textOf(bytes: Buffer): Cell & { readonly format: TextEncoding } 
     const isCrlf = stored.includes('\r\n') && !/(?<!\r)\n/.test(stored)
     const text = isCrlf ? stored.replaceAll('\r\n', '\n') : stored
     if (!/[^\P{Cc}\t\n]/u.test(text)) return { text, format: isCrlf ? 'crlf' : 'text' }
+    if (!/[^\P{Cc}\t\n\r]|␍/u.test(stored)) return { text: stored.replaceAll('\r', '␍'), format: 'mixed' }
   }
   return { text: bytes.toString('base64'), format: 'base64' }
 }
 
 /** Reverses `textOf`. Throws RINGHOLD_BAD_REQUEST for invalid base64, which Node.js would silently skip. */
 export function bytesOf(text: string, format: string | undefined): Buffer {
+  if (format === 'mixed') return Buffer.from(text.replaceAll('␍', '\r'))
   if (format !== 'base64') return Buffer.from(format === 'crlf' ? text.replaceAll('\n', '\r\n') : text)
   const compact = text.replace(/\s/g, '')
   const bytes = Buffer.from(compact, 'base64')
@@ -64,7 +67,7 @@ export function cellBytesOf(cell: Cell): Buffer {
 
 /** Throws RINGHOLD_BAD_REQUEST if a value has a content type for JSON, but a client could not parse it. */
 export function checkJson(value: Uint8Array, contentType: string): void {
-  if (!/^\s*(application\/|[^;]*\+)json\s*(;|$)/i.test(contentType)) return
+  if (!isJsonType(contentType)) return
   try {
     JSON.parse(new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(value))
   } catch (error) {

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Ringhold } from '@ringhold/sdk'
 import { ConsoleServer, type Feed } from '#cli/console/console-server.js'
-import { proxyRequest } from '#cli/console/proxy.js'
+import { clientSeedsOf, proxyRequest } from '#cli/console/proxy.js'
 import { keyHeader } from '#cli/console/request-guard.js'
 import { startNode } from '#node/index.js'
 import { freePorts } from '#support/free-ports.ts'
@@ -68,9 +68,9 @@ function send(
 }
 
 /** Polls the feed as a page does, and returns the first reply that meets a condition. */
-function feedWhen({ url }: ConsoleServer, isMet: (feed: Feed) => unknown, query = ''): Promise<Feed> {
+function feedWhen({ url }: ConsoleServer, isMet: (feed: Feed) => unknown, query = '', headers = {}): Promise<Feed> {
   const read = async () => {
-    const feed = (await (await fetch(`${url}/feed${query}`)).json()) as Feed
+    const feed = (await (await fetch(`${url}/feed${query}`, { headers })).json()) as Feed
     return Boolean(isMet(feed)) && feed
   }
   return until(read, 'a state of the feed') as Promise<Feed>
@@ -221,15 +221,11 @@ test('if the nodes require an access token, the console asks for one, and reads 
   t.equal((await send('POST', '/token', { body: { token } })).status, 403)
   t.equal((await send('POST', '/token', { body: { token }, headers: key })).status, 204)
   t.equal((await send('POST', '/token', { body: { token: 'rh_wrong' }, headers: key })).status, 401)
+  t.equal((await send('POST', '/token', { body: { token: 'rh_✓' }, headers: key })).status, 400)
   await feedWhen(console, hasFigures)
   t.equal((await send('POST', batch, { body: get })).status, 403)
   t.equal((await send('POST', batch, { body: get, headers: key })).status, 200)
-  for (const path of [
-    '/v1/events',
-    '/v1/caches',
-    '/v1/caches/default/keys?limit=9',
-    '/v1/caches/default/count?key=wrong',
-  ])
+  for (const path of ['/events', '/v1/caches', '/v1/caches/default/keys?limit=9', '/v1/caches/default/count?key=wrong'])
     t.equal((await send('GET', path)).status, 403, path)
   const answers = ['misses', 'memory', 'slowlog', 'clients'].map((question) => `/answers/${question}`)
   for (const path of answers)
@@ -242,21 +238,46 @@ test('if the nodes require an access token, the console asks for one, and reads 
   await client.set('private-key', 'value')
   await Promise.all(Array.from({ length: 200 }, () => client.get('private-key')))
   const hasNames = (feed: Feed) => /"key":"private-key".*"name":"private-cache"/.test(JSON.stringify(feed))
-  t.match(await feedWhen(console, hasNames, `?key=${key[keyHeader]}`), { hasKey: true })
+  t.match(await feedWhen(console, hasNames, '', key), { hasKey: true })
   t.notMatch(JSON.stringify(await feedWhen(console, hasFigures)), /private-/, 'the feed hides the names')
+
+  const events = async () => (await send('GET', '/events', { headers: key })).text
+  await client.clear()
+  await until(async () => (await events()).includes('private-cache'), 'the clear is listed')
+  t.equal((await send('POST', '/token', { body: {}, headers: key })).status, 204)
+  t.notMatch(await events(), /private-/, 'signing out discards the events')
+  t.match(await feedWhen(console, ({ loss }) => loss, '', key), { loss: { wantsToken: true }, hasToken: false })
 })
 
-test('an event stream ends after the events so far, and the next one resumes it', async (t) => {
-  const { console, send } = await open(t)
-  const streamWith = (type: string, headers = {}) =>
-    until(async () => {
-      const { text } = await send('GET', '/v1/events', { headers })
-      return text.includes(`event: ${type}`) ? text : undefined
-    }, `an event of the type ${type}`)
-  const ids = (await streamWith('ring')).match(/(?<=^id: ).*/gm) as string[]
-  await send('POST', '/entries/clear', { body: { cache: 'shop' }, headers: keyOf(console) })
-  const later = await streamWith('cut', { 'last-event-id': ids.at(-1) })
-  t.notOk(ids.some((id) => later.includes(`id: ${id}\n`)))
+test('the events outlast all nodes, and the feed says when they have changed', async (t) => {
+  const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent' })
+  t.teardown(() => endNode(node))
+  const [port = 0] = await freePorts(1)
+  const console = await ConsoleServer.open({ port, seeds: () => [node.clientUrl] })
+  t.teardown(() => console.close())
+  const events = async () => (await fetch(`${console.url}/events`)).json()
+  const before = await feedWhen(console, hasFigures)
+  await until(async () => (await events()).lines.some(({ text }) => text === 'n1 is alive.'), 'the first events')
+  await node.cut()
+  const after = await feedWhen(console, ({ loss }) => loss)
+  const { reporters, lines } = await events()
+  t.match([lines[0].text, lines.at(-1).text], ['No node responds to the console.', 'n1 is alive.'])
+  t.strictSame([reporters, after.eventsRevision === before.eventsRevision], [[], false])
+})
+
+test('the proxy does not wait for the check of a silent node', async (t) => {
+  const { nodeUrl } = await open(t)
+  const { fleet } = await (await fetch(`${nodeUrl}/v1/topology`)).json()
+  let isGivenUp = false
+  const silent = createServer(({ socket }) =>
+    socket.on('close', () => {
+      isGivenUp = true
+    }),
+  )
+  await once(silent.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => silent.close().closeAllConnections())
+  const targets = [`http://127.0.0.1:${silent.address().port}`, nodeUrl].map((url) => ({ url, identity: { fleet } }))
+  t.strictSame([await clientSeedsOf(targets, undefined), isGivenUp], [[nodeUrl], false])
 })
 
 test('the proxy tries the next node after a refused connection, but not after a request may have arrived', async (t) => {
@@ -268,7 +289,10 @@ test('the proxy tries the next node after a refused connection, but not after a 
   const targets = (first: number | undefined) => [{ url: `http://127.0.0.1:${first}` }, { url: nodeUrl }]
   const question = { method: 'GET', path: '/v1/caches', body: Buffer.alloc(0), token: undefined }
   t.match(await (await proxyRequest(question, targets(closedPort))).body.json(), { cacheCount: 0 })
-  await t.rejects(proxyRequest(question, targets(port)), { code: 'RINGHOLD_CONNECTION_LOST' })
+  await t.rejects(proxyRequest(question, targets(port)), {
+    code: 'RINGHOLD_CONNECTION_LOST',
+    message: /connection closed/,
+  })
 })
 
 test("listening on another machine's address is rejected", async (t) => {

@@ -1,3 +1,4 @@
+import { refusalNotices } from '#cli/console/fleet-snapshot.js'
 import { RefusalWatch, recentMs } from '#cli/console/refusal-watch.js'
 import { test } from '#tap'
 
@@ -20,4 +21,11 @@ test('the refusals of a node that has just started are recent, and outlast its r
   t.strictSame(poll(0, 60_000, { watch: 9, lpush: 1 }), ['lpush', 'watch'])
   t.strictSame(poll(120_000, 1_000, { watch: 1 }), ['lpush', 'watch'])
   t.strictSame(poll(recentMs, 181_000, { watch: 1 }), ['watch'])
+})
+
+test('the notice names commands, unknown commands and large writes separately', async (t) => {
+  t.equal(
+    refusalNotices(['lpush', 'other', 'writes that are too large', 'xadd'])[0]?.text,
+    'Refused in the last 5 minutes: the Redis commands “lpush” and “xadd”; unknown Redis commands; writes that are too large.',
+  )
 })

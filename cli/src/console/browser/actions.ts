@@ -1,6 +1,6 @@
 /** The controls that change a fleet. Each one follows the page's access, and a button acts once. */
 import { el } from './elements.ts'
-import type { Live } from './live.ts'
+import { type Live, RequestError } from './live.ts'
 
 type Control = HTMLButtonElement | HTMLInputElement | HTMLTextAreaElement | HTMLSelectElement
 
@@ -56,9 +56,15 @@ export function mayDiscard(isEdited: boolean): boolean {
   return !isEdited || confirm('Discard your unsaved edits?')
 }
 
-/** Rethrows an error with a sentence before it, which says what it means for the user's action. */
-export function failWith(outcome: string): (error: Error) => never {
-  return ({ message }) => {
-    throw new Error(`${outcome} ${message}`)
+/**
+ * Rethrows an error with a sentence before it, which says what it means for the user's action. `inDoubt` is the sentence
+ * for a request that may have taken effect.
+ */
+export function failWith(outcome: string, inDoubt = outcome): (error: Error) => never {
+  return (error) => {
+    throw new Error(`${error instanceof RequestError && error.isInDoubt ? inDoubt : outcome} ${error.message}`)
   }
 }
+
+/** Rethrows the error of a save. */
+export const failSave = failWith('Saving failed.', 'The change may have been saved; select Reload to find out.')

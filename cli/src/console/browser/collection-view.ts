@@ -78,11 +78,10 @@ export class CollectionView {
   /** Reads the current page again. `message` precedes the result in the status line, even if the read fails. */
   load(message = ''): void {
     void this.#status.run(`${message} Loading …`.trim(), async (signal) => {
-      const { cache, key, type } = this.collection
-      const found = await this.#live
-        .ask<ElementPage>('POST', '/collections/page', { cache, key, ...this.#query }, signal)
-        .catch((error: Error) => Promise.reject(new Error(`${message} ${error.message}`.trim())))
-      if (found.type !== type) throw new Error('The key has another type now. Reload it.')
+      const found = await this.#readPage(signal).catch((error: Error) =>
+        Promise.reject(new Error(`${message} ${error.message}`.trim())),
+      )
+      if (found.type !== this.collection.type) throw new Error('The key has another type now. Reload it.')
       this.#query = { ...this.#query, page: found.page }
       this.#table.update(found.rows)
       this.#previous.disabled = found.page === 0
@@ -90,6 +89,11 @@ export class CollectionView {
       this.#summary = summaryOf(found, nounOf(this.collection))
       return `${message} ${this.#summary}`.trim()
     })
+  }
+
+  #readPage(signal?: AbortSignal): Promise<ElementPage> {
+    const { cache, key } = this.collection
+    return this.#live.ask('POST', '/collections/page', { cache, key, ...this.#query }, signal)
   }
 
   #enteredQuery(): Required<PageQuery> {
@@ -111,9 +115,10 @@ export class CollectionView {
     if (!mayDiscard(this.isEdited)) return
     const close = () => {
       if (form !== this.#form) return
+      const hasFocus = this.#editor.contains(document.activeElement)
       this.#form = undefined
       this.#editor.replaceChildren()
-      this.focus()
+      if (hasFocus) this.focus()
     }
     const onChange = (message: string, size: number) => {
       close()
@@ -123,7 +128,9 @@ export class CollectionView {
     const onCancel = () => {
       if (mayDiscard(this.isEdited)) close()
     }
-    const form: ElementForm = elementForm(this.#live, { collection: this.collection, row, onChange, onCancel })
+    const { collection } = this
+    const readSize = async () => (await this.#readPage()).size
+    const form: ElementForm = elementForm(this.#live, { collection, row, onChange, onCancel, readSize })
     this.#form = form
     this.#editor.replaceChildren(form.element)
     // An earlier "Saved" would seem to be about this edit.

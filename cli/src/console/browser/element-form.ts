@@ -2,7 +2,7 @@
 import type { ElementEdit, ElementResult } from '../collection-edits.ts'
 import type { ElementPage, ElementRow } from '../collection-pages.ts'
 import type { Cell } from '../value-text.ts'
-import { actionButton, guarded } from './actions.ts'
+import { actionButton, failSave, guarded } from './actions.ts'
 import { el, field } from './elements.ts'
 import { visibleText } from './key-links.ts'
 import type { Live } from './live.ts'
@@ -21,6 +21,8 @@ export interface ElementFormOptions {
   /** Receives a sentence about the change, and the number of elements that are left. */
   readonly onChange: (message: string, size: number) => void
   readonly onCancel: () => void
+  /** Returns the current number of elements. */
+  readonly readSize: () => Promise<number>
 }
 
 export interface ElementForm {
@@ -31,12 +33,13 @@ export interface ElementForm {
 export const formatTitles: Readonly<Record<Cell['format'], string>> = {
   text: 'text',
   crlf: 'text with CRLF',
+  mixed: 'text with CR as ␍',
   base64: 'base64',
   number: 'number',
   json: 'JSON',
 }
 
-const nameFormats = ['text', 'crlf', 'base64'] as const
+const nameFormats = ['text', 'crlf', 'mixed', 'base64'] as const
 /** The number of characters of a name or a value that tables and messages show. The form shows all of them. */
 const shortChars = 200
 const linesMax = 10
@@ -49,7 +52,8 @@ export function nounOf({ type }: CollectionKey): string {
   return type === 'hash' ? 'field' : 'member'
 }
 
-export function elementForm(live: Live, { collection, row, onChange, onCancel }: ElementFormOptions): ElementForm {
+export function elementForm(live: Live, options: ElementFormOptions): ElementForm {
+  const { collection, row, onChange, onCancel, readSize } = options
   const noun = nounOf(collection)
   const name = cellInput(live, 'Name', nameFormats, row?.name)
   const value = valueInput(live, collection, row?.value)
@@ -58,7 +62,11 @@ export function elementForm(live: Live, { collection, row, onChange, onCancel }:
 
   const send = (edit: Omit<ElementEdit, 'type'>) =>
     status.run('Saving …', async () => {
-      const reply = await live.ask<ElementResult>('POST', '/collections/element', { ...collection, ...edit })
+      const question = `This is the last ${noun}. Remove it, and delete the key “${visibleText(collection.key)}”?`
+      if (edit.action === 'remove' && (await readSize()) === 1 && !confirm(question)) return 'Nothing was removed.'
+      const reply = await live
+        .ask<ElementResult>('POST', '/collections/element', { ...collection, ...edit })
+        .catch(failSave)
       const advice = edit.action === 'remove' ? 'Remove it again to confirm.' : 'Save again to overwrite it.'
       switch (reply.result) {
         case 'saved':

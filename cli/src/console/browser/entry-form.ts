@@ -3,8 +3,8 @@ import { plural } from '../../output/format.ts'
 import type { SettingsEdit } from '../collection-edits.ts'
 import type { EntryEdit, ShownEntry } from '../entries.ts'
 import type { EntryFacts } from '../entry-facts.ts'
-import { type FormattedJson, formatJson } from '../json-layout.ts'
-import { actionButton, failWith, guarded, mayDiscard } from './actions.ts'
+import { brokenJsonReason, type FormattedJson, formatJson, isJsonType } from '../json-layout.ts'
+import { actionButton, failSave, failWith, guarded, mayDiscard } from './actions.ts'
 import { CollectionView } from './collection-view.ts'
 import { nounOf } from './element-form.ts'
 import { el, field } from './elements.ts'
@@ -27,6 +27,7 @@ const units = [
 
 const notes: Partial<Record<ShownEntry['encoding'] | EntryFacts['type'], string>> = {
   base64: ' The value is binary, so it is shown in base64.',
+  mixed: ' The text has mixed line endings, so each carriage return is shown as ␍.',
   limiter: " The key is a rate limiter's bucket. Deleting it refills the bucket.",
   lock: ' The key is a lock. Deleting it lets another client take the lock while this holder may still be working.',
   group: ' The value is a group, whose Redis keys are shown as JSON. Change them with a Redis client.',
@@ -151,7 +152,7 @@ export class EntryForm {
    * Opens the form with a key's current value, or with empty fields for a new entry if `key` is undefined. It does nothing
    * if the user wants to keep unsaved edits.
    */
-  async open(cache: string, key: string | undefined): Promise<void> {
+  async open(cache: string, key: string | undefined, takesFocus = true): Promise<void> {
     if (!mayDiscard(this.isEdited)) return
     this.element.hidden = false
     this.#target = { cache, key }
@@ -161,14 +162,15 @@ export class EntryForm {
     this.#status.show('')
     if (key === undefined) this.#key.focus()
     else {
-      this.element.focus()
+      if (takesFocus) this.element.focus()
       await this.#refresh()
     }
   }
 
   /** Reads the entry again, unless that would drop unsaved edits. */
   reread(): void {
-    if (this.key !== undefined && !this.isEdited) void this.open(this.#target.cache, this.key)
+    if (this.key === undefined || this.isEdited) return
+    void this.open(this.#target.cache, this.key, this.element.contains(document.activeElement))
   }
 
   /** Closes the form. Returns false, and stays open, if the user wants to keep unsaved edits. */
@@ -212,9 +214,12 @@ export class EntryForm {
   async #load(target: Target): Promise<string> {
     const entry = await this.#read(target)
     if (target !== this.#target) return ''
+    // The user may have gone on to type elsewhere, which includes the search of a collection.
+    const focused = document.activeElement
+    const takesFocus = this.element.contains(focused) && !this.#contents.contains(focused)
     this.#show(entry)
     const first = target.view ?? (entry.facts ? this.#reload : this.#value)
-    first.focus()
+    if (takesFocus) first.focus()
     return summaryOf(entry) + (target.json ? jsonNote : (notes[entry.facts?.type ?? entry.encoding] ?? ''))
   }
 
@@ -239,7 +244,7 @@ export class EntryForm {
     this.#target.view = view
     view?.load()
     const contents = view?.element ?? (entry?.facts && factList(entry.facts))
-    this.#contents.replaceChildren(contents ?? '')
+    if (contents?.parentNode !== this.#contents) this.#contents.replaceChildren(contents ?? '')
     this.#contents.hidden = contents === undefined
     this.#valueField.hidden = contents !== undefined
     this.#save.textContent = view ? 'Save TTL and tags' : 'Save'
@@ -286,10 +291,15 @@ export class EntryForm {
   async #store(): Promise<string> {
     const target = this.#target
     const { cache, key = this.#key.value } = target
+    // The form may show another key by the time that the cache's grouping is known.
+    const edit = this.#edit()
+    const twinNote = target.key === undefined ? await this.#twinNote(cache, key) : ''
+    const doubt = twinNote || jsonDoubtOf(target, edit)
+    if (doubt && !confirm(`${doubt.trim()} Save it anyway?`)) return 'Nothing was saved.'
     const saving = target.view
       ? this.#live.ask<string>('POST', '/collections/settings', { cache, key, ...this.#settingsEdit(target.view) })
-      : this.#saveValue({ ...target, key }, this.#edit())
-    const result = await saving.catch(failWith('Saving failed.'))
+      : this.#saveValue({ ...target, key }, edit)
+    const result = await saving.catch(failSave)
     if (result === 'busy')
       throw new Error(
         'Not saved: removing a tag or the TTL rewrites the key, and other clients keep changing it. Try again when it is less busy.',
@@ -311,7 +321,14 @@ export class EntryForm {
       if (target === this.#target && !target.view) this.#show(undefined)
       return 'The key could not be read back.'
     })
-    return `Saved. ${summary}${unsavedText(target.view)}`
+    return `Saved. ${summary}${unsavedText(target.view)}${twinNote}`
+  }
+
+  /** Returns a sentence, after a space, if Redis clients keep a key of this name in a group. */
+  async #twinNote(cache: string, key: string): Promise<string> {
+    const { group, groups } = await this.#live.locate(cache, key).catch(failWith('Saving failed.'))
+    if (group === undefined || !groups) return ''
+    return ` Redis clients do not see this key, because they keep their key of that name in the group ${visibleText(group)}.`
   }
 
   /** Saves an edit. A changed TTL, as in a sliding session, gives the key a new version but is not a conflict. */
@@ -355,7 +372,7 @@ export class EntryForm {
     await this.#change('Deleting …', async () => {
       const count = await this.#live
         .ask<number>('POST', '/entries/delete', { cache, keys: [key] })
-        .catch(failWith('The delete failed.'))
+        .catch(failWith('The delete failed.', 'The key may have been deleted.'))
       // The nodes do not count a stale value or a cached miss as a deleted key.
       const isDeleted = count > 0 || entry?.state !== undefined
       const message = isDeleted
@@ -377,6 +394,17 @@ export class EntryForm {
 function isReadOnly({ key, entry }: Target): boolean {
   if (entry === undefined) return key !== undefined
   return entry.encoding === 'group' || entry.facts !== undefined || entry.state !== undefined
+}
+
+/** Returns a warning if an edit breaks JSON that has no content type for JSON. With such a type, the console refuses it. */
+function jsonDoubtOf({ entry }: Target, { value, contentType }: EntryEdit): string {
+  if (entry === undefined || value === undefined || isJsonType(contentType ?? entry.contentType)) return ''
+  const [stored = '', edited = ''] = [entry.value, value].map((text) =>
+    entry.encoding === 'mixed' ? text.replaceAll('␍', '\r') : text,
+  )
+  const reason = brokenJsonReason(stored, edited)
+  if (reason === undefined) return ''
+  return `The value was JSON, but is not valid JSON now, so its readers may fail: ${reason}. It would be stored as shown, with its line breaks.`
 }
 
 function nameOf({ cache, key = '' }: Target): string {

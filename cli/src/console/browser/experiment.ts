@@ -5,7 +5,7 @@
 import { countText, plural, secondsText } from '../../output/format.ts'
 import type { FleetSnapshot } from '../fleet-snapshot.ts'
 import { failWith } from './actions.ts'
-import { cachePath, type Live } from './live.ts'
+import { cachePath, type Live, type Problem, RequestError } from './live.ts'
 import { metricSumOf } from './sums.ts'
 
 /** The experiment has a cache of its own, so that it neither overwrites nor counts the user's keys. */
@@ -28,6 +28,9 @@ interface Change {
   readonly node: { readonly name: string }
   readonly changed: boolean
 }
+
+/** The result of one command in a batch. It has the fields of a problem if its status is 400 or above. */
+type Outcome = Problem & { readonly status: number }
 
 interface Step {
   readonly since: number
@@ -66,17 +69,24 @@ export class Experiment {
   async #writeKeys(): Promise<void> {
     const since = performance.now()
     let stored = 0
+    let refusal: Problem | undefined
     for (let first = 1; first <= keysToWrite; first += keysAtOnce) {
       const commands = Array.from({ length: keysAtOnce }, (_, at) => {
         const key = `key:${first + at}`
         return { type: 'set', key, value: `This is the value of ${key}.` }
       })
-      const { outcomes } = await this.#live
-        .ask<{ outcomes: { status: number }[] }>('POST', cachePath(experimentCache, 'batch'), { commands })
+      const send = () =>
+        this.#live.ask<{ outcomes: Outcome[] }>('POST', cachePath(experimentCache, 'batch'), { commands })
+      const { outcomes } = await send()
+        // The node that had the batch may have been killed. Writing the same values through another one is harmless.
+        .catch((error: RequestError) => (error.code === 'RINGHOLD_CONNECTION_LOST' ? send() : Promise.reject(error)))
         .catch(failWith(`Writing stopped after ${plural(stored, 'key')}.`))
       stored += outcomes.filter(({ status }) => status < 400).length
+      refusal ??= outcomes.find(({ status }) => status >= 400)
     }
-    const failed = stored < keysToWrite ? ` ${plural(keysToWrite - stored, 'write')} failed.` : ''
+    const failed = refusal
+      ? ` ${plural(keysToWrite - stored, 'write')} failed. ${new RequestError(refusal).message}`
+      : ''
     this.log(`Stored ${plural(stored, 'key')} in ${elapsedText({ since })}.${failed}`)
   }
 
@@ -107,14 +117,14 @@ export class Experiment {
       this.#awaited.delete(name)
     }
     const isStarting = [...this.#awaited.values()].some(({ isStart }) => isStart)
-    if (this.#live.loss?.areAllDown && !isStarting) this.#finish('All nodes are down.', 0)
+    if (this.#live.loss?.areAllDown && !isStarting) this.#finish(`All nodes are down. ${lossText(this.#keys, 0)}`, 0)
     else if (picture && this.#awaited.size === 0 && hasRecovered(picture))
       void this.#countAfter(this.#uncounted, picture)
   }
 
   async #step(request: { action: string; node?: string; signal?: string }, failure: string): Promise<Change> {
     if (this.#uncounted === undefined)
-      this.#keys = this.#live.picture && !this.#isWriting ? await this.#count() : undefined
+      this.#keys = this.#live.picture && !this.#isWriting ? await this.#count().catch(() => undefined) : undefined
     const since = performance.now()
     const change = await this.#live.ask<Change>('POST', '/supervisor', request).catch(failWith(failure))
     if (!change.changed) return change
@@ -127,25 +137,23 @@ export class Experiment {
     if (this.#isCounting || this.#isWriting) return
     const recovery = `The fleet settled after ${elapsedText(step)}, ${copiesText(picture)}.`
     this.#isCounting = true
-    const keys = await this.#count()
+    const keys = await this.#count().catch((error: RequestError) => error)
     this.#isCounting = false
-    if (keys !== undefined && step === this.#uncounted) this.#finish(recovery, keys)
+    if (step !== this.#uncounted) return
+    if (typeof keys === 'number') this.#finish(`${recovery} ${lossText(this.#keys, keys)}`, keys)
+    else if (keys.code === 'RINGHOLD_FORBIDDEN') this.#finish(`${recovery} The keys were not counted. ${keys.message}`)
   }
 
-  #finish(state: string, keys: number): void {
-    this.log(`${state} ${lossText(this.#keys, keys)}`)
+  #finish(text: string, keys?: number): void {
+    this.log(text)
     this.#keys = keys
     this.#uncounted = undefined
     this.#awaited.clear()
   }
 
-  #count(): Promise<number | undefined> {
-    return this.#live
-      .ask<{ count: number }>('GET', cachePath(experimentCache, 'count'), undefined, AbortSignal.timeout(countMsMax))
-      .then(
-        ({ count }) => count,
-        () => undefined,
-      )
+  async #count(): Promise<number> {
+    const path = cachePath(experimentCache, 'count')
+    return (await this.#live.ask<{ count: number }>('GET', path, undefined, AbortSignal.timeout(countMsMax))).count
   }
 }
 
@@ -163,12 +171,16 @@ function copiesText({ nodes, copies }: FleetSnapshot): string {
   return lacksCopies ? 'but some keys lack a copy' : `with ${places} copies of every key`
 }
 
+/** Compares the keys after a step with those before it, and with all that the experiment writes. */
 function lossText(before: number | undefined, after: number): string {
-  if (!before || after > before) return `The experiment has ${after === 0 ? 'no keys' : plural(after, 'key')}.`
-  const lost = before - after
-  const all = `of the experiment's ${plural(before, 'key')}`
-  if (lost === 0) return `None ${all} was lost.`
-  return `${after === 0 ? 'All' : countText(lost)} ${all} ${lost === 1 ? 'was' : 'were'} lost.`
+  const all = `of the experiment's ${plural(keysToWrite, 'key')}`
+  if (after === 0) return before ? `All ${all} were lost.` : 'The experiment has no keys.'
+  const missing = keysToWrite - after
+  if (missing <= 0) return before === after ? `None ${all} was lost.` : `The experiment has ${plural(after, 'key')}.`
+  if (before === keysToWrite) return `${countText(missing)} ${all} ${missing === 1 ? 'was' : 'were'} lost.`
+  const step =
+    before === undefined ? '' : ` This step lost ${before > after ? countText(before - after) : 'none'} of them.`
+  return `${countText(missing)} ${all} ${missing === 1 ? 'is' : 'are'} missing.${step}`
 }
 
 function elapsedText({ since }: Step): string {

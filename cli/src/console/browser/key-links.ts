@@ -5,12 +5,14 @@ import type { Wanted } from './live.ts'
 
 /**
  * Escapes the characters of a user's text that would be invisible or reorder the text. The nodes store a byte of a binary
- * key as the private-use character U+F700 + byte, which is shown as that byte.
+ * key as the private-use character U+F700 + byte, which is shown as that byte. Spaces are
+ * escaped only if the text has nothing else.
  */
 export function visibleText(text: string): string {
-  return text.replace(/[\p{Cc}\p{Bidi_Control}\uf700\uf780-\uf7ff]/gu, (character) => {
+  const invisible = text.trim() === '' ? /\s/g : /[\p{Cc}\p{Bidi_Control}\uf700\uf780-\uf7ff]/gu
+  return text.replace(invisible, (character) => {
     const hex = character.charCodeAt(0).toString(16).padStart(4, '0')
-    return character > '\uf700' ? `\\x${hex.slice(2)}` : `\\u${hex}`
+    return /[\uf780-\uf7ff]/.test(character) ? `\\x${hex.slice(2)}` : `\\u${hex}`
   })
 }
 

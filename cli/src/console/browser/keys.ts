@@ -12,7 +12,7 @@ import { EntryForm } from './entry-form.ts'
 import { keyButton, keysFragmentOf, visibleText, wantedIn } from './key-links.ts'
 import { type KeyRow, keyTable } from './key-table.ts'
 import type { Live } from './live.ts'
-import { SelectedKeys } from './selected-keys.ts'
+import { SelectedKeys, skippedNote } from './selected-keys.ts'
 import { StatusLine } from './status-line.ts'
 
 const keysPerPage = 50
@@ -89,18 +89,21 @@ export function keys(live: Live): ViewPart {
         rows = found
         showRows()
       }
+      const read = (keys: readonly string[]) =>
+        live.ask<ListedEntry[]>('POST', '/entries/list', { cache: selection.cache, keys }, signal)
+      // The nodes list keys in no order, so a pasted name could be far down among the longer ones.
+      if (started && selection.query.by === 'prefix' && started.location.key !== '')
+        for (const entry of await read([started.location.key])) if (!('problem' in entry)) found.set(entry.key, entry)
       while (found.size < wanted && !current.isDone) {
         await current.step(Math.min(wanted - found.size, keysPerPage), selection.pageReader(signal), async (keys) => {
-          const body = { cache: selection.cache, keys }
-          for (const entry of await live.ask<ListedEntry[]>('POST', '/entries/list', body, signal))
-            found.set(entry.key, entry)
+          for (const entry of await read(keys)) found.set(entry.key, entry)
         })
         if (found.size >= rows.size) show()
         status.show(`Loading keys … Searched ${plural(current.scanned, 'key')}.`, 'loading')
       }
       show()
       more.hidden = current.isDone
-      return summaryOf(live, selection, current, found.size)
+      return summaryOf(live, selection, current, found.size) + skippedNote(current)
     })
   const listMore = () => list(rows.size + keysPerPage)
   const refresh = () => {
@@ -164,7 +167,10 @@ export function keys(live: Live): ViewPart {
     const object = `the tag “${visibleText(body.tag)}” in cache “${body.cache}”`
     if (!confirm(`Delete all keys with ${object}? They cannot be counted first.`)) return
     await tagStatus.run(`Invalidating ${object} …`, async () => {
-      await live.ask('POST', '/entries/invalidate', body).catch(failWith('The invalidation failed.')).finally(refresh)
+      await live
+        .ask('POST', '/entries/invalidate', body)
+        .catch(failWith('The invalidation failed.', 'The tag may have been invalidated.'))
+        .finally(refresh)
       form.closeIf(body.cache, ({ tags }) => tags.includes(body.tag))
       return `Invalidated ${object}. The nodes do not report how many keys had it, if any.`
     })
@@ -183,6 +189,10 @@ export function keys(live: Live): ViewPart {
     else if ((isSameKey || form.close()) && select(cache, query) && !isSameKey && key !== undefined) open(key)
     if (isSameKey) form.reread()
     showAddress()
+  }
+  const pause = () => {
+    if (!isPaused) form.element.classList.toggle('lasting', form.isEdited)
+    isPaused = true
   }
   addEventListener('beforeunload', (event) => {
     if (deletion || form.isEdited) event.preventDefault()
@@ -222,9 +232,14 @@ export function keys(live: Live): ViewPart {
       if (drawnRing !== live.ringOf(picture)) showRows()
     },
     // The keys may be gone when the fleet returns, so `update` then reads them again. Only unsaved edits stay on screen.
-    pause: () => {
-      if (!isPaused) form.element.classList.toggle('lasting', form.isEdited)
-      isPaused = true
+    pause,
+    // Unsaved edits stay, because the user may have changed the access token in order to save them.
+    forget: () => {
+      if (!form.isEdited) form.close()
+      status.abort()
+      clearList()
+      tagStatus.show('')
+      pause()
     },
     close: () => {
       fragment = undefined

@@ -42,6 +42,11 @@ export class Live {
   isLocal = false
   /** The state of the console key, a secret in the URL that the console prints. Undefined until the first reply. */
   key: 'valid' | 'missing' | 'outdated' | undefined
+  /** Whether the console holds an access token. */
+  hasToken = false
+  /** Changes with the access token, and with each start of the console. Undefined until the first reply. */
+  session: string | undefined
+  eventsRevision: string | undefined
   readonly colours = new Colours()
   #ring: { readonly input: string; readonly ring: Ring } | undefined
 
@@ -78,11 +83,13 @@ export class Live {
     this.processes = feed?.processes ?? []
     this.isLocal ||= this.processes.length > 0
     if (feed === undefined) return
-    const key = feed.hasKey ? 'valid' : sessionStorage.getItem(keyName) === null ? 'missing' : 'outdated'
-    if (feed.samples.length > 0) this.samples = [...this.samples, ...feed.samples].slice(-samplesMax)
+    this.key = feed.hasKey ? 'valid' : sessionStorage.getItem(keyName) === null ? 'missing' : 'outdated'
+    this.hasToken = feed.hasToken
     // A restarted console may show another fleet, so the next poll fetches its own samples.
-    if (key === 'outdated' && this.key === 'valid') this.samples = []
-    this.key = key
+    if (this.session !== undefined && this.session !== feed.session) this.samples = []
+    else if (feed.samples.length > 0) this.samples = [...this.samples, ...feed.samples].slice(-samplesMax)
+    this.session = feed.session
+    this.eventsRevision = feed.eventsRevision
     for (const { name } of feed.picture?.nodes ?? []) this.colours.place(name)
   }
 
@@ -91,7 +98,7 @@ export class Live {
     return this.ask('POST', '/entries/locate', { cache, key }, signal)
   }
 
-  /** Sends an API request through the console server and returns the parsed response. Rejects with a sentence. */
+  /** Sends an API request through the console server and returns the parsed response. Rejects with a `RequestError`. */
   async ask<T>(method: string, path: string, body?: unknown, signal?: AbortSignal): Promise<T> {
     const read = async () => {
       const response = await fetch(path, {
@@ -102,20 +109,39 @@ export class Live {
       })
       return { response, text: await response.text() }
     }
+    const wasResponding = this.loss !== consoleLoss
     const reply = await read().catch(() => undefined)
     signal?.throwIfAborted()
-    if (reply === undefined) throw new Error(`${consoleLoss.text} Check that it is running, and try again.`)
+    if (reply === undefined)
+      throw new RequestError({
+        detail: `${consoleLoss.text} Check that it is running`,
+        executed: wasResponding ? 'unknown' : 'no',
+      })
     const answer = reply.text === '' ? undefined : JSON.parse(reply.text)
     if (reply.response.ok) return answer as T
-    throw new Error(sentenceOf(answer ?? { detail: reply.response.statusText }))
+    throw new RequestError(answer ?? { detail: reply.response.statusText })
   }
 }
 
-interface Problem {
+export interface Problem {
   readonly code?: string
   readonly title?: string
   readonly detail: string
   readonly advice?: string
+  readonly executed?: 'no' | 'unknown'
+}
+
+/** An error of the console or a node, with a sentence as its message. */
+export class RequestError extends Error {
+  readonly code: string | undefined
+  /** Whether the request may have taken effect, as when only its reply was lost. */
+  readonly isInDoubt: boolean
+
+  constructor(problem: Problem) {
+    super(sentenceOf(problem))
+    this.code = problem.code
+    this.isInDoubt = problem.executed === 'unknown'
+  }
 }
 
 /** Words an error of the console or a node. Most titles add to the detail, and most advice is meant for programs. */
@@ -131,12 +157,6 @@ function sentenceOf({ code, title, detail, advice }: Problem): string {
 /** Returns the path of one of a cache's routes. */
 export function cachePath(cache: string, route: string): string {
   return `/v1/caches/${encodeURIComponent(cache)}/${route}`
-}
-
-/** Opens an event stream. `EventSource` cannot send headers, so the console key goes in the query. */
-export function openStream(path: string): EventSource {
-  const key = sessionStorage.getItem(keyName)
-  return new EventSource(key === null ? path : `${path}?key=${key}`)
 }
 
 /** Moves the console key from the URL fragment into session storage, and puts `fragment` into the address bar. */

@@ -20,6 +20,7 @@ import { overview } from './overview.ts'
 import { ringView } from './ring-view.ts'
 import { settings } from './settings.ts'
 import { slowLog } from './slow-log.ts'
+import { tokenForm } from './token-form.ts'
 
 interface View {
   readonly title: string
@@ -31,6 +32,8 @@ interface View {
   readonly isPublic?: boolean
   /** Whether the view keeps its contents while another one is shown, because they are edited or expensive to request. */
   readonly isKept?: boolean
+  /** Whether the view also opens while no node responds. */
+  readonly isLasting?: boolean
 }
 
 const views: Readonly<Record<string, View>> = {
@@ -44,7 +47,7 @@ const views: Readonly<Record<string, View>> = {
   slowlog: { title: 'What was slow?', make: slowLog, isQuestion: true },
   clients: { title: 'Who is connected?', make: clients, isQuestion: true },
   settings: { title: 'How do I change a setting?', make: settings, isQuestion: true },
-  events: { title: 'Events', make: events },
+  events: { title: 'Events', make: events, isLasting: true },
   experiment: { title: 'Experiment', make: experimentView, isPublic: true, isLocal: true, isKept: true },
 }
 
@@ -74,6 +77,7 @@ const lockedView: View = {
 
 const kept = new Map<View, ViewPart>()
 let shown: { readonly view: View; readonly part: ViewPart } | undefined
+let session: string | undefined
 let isPlanned = false
 
 takeKey('')
@@ -81,7 +85,9 @@ const live = new Live()
 const experiment = new Experiment(live)
 const outagePart = outage(live, experiment)
 const content = el('div')
-main.append(outagePart.element, content)
+const token = tokenForm(live)
+menu.after(token.opener)
+main.append(outagePart.element, token.element, content)
 void live.follow(() => {
   experiment.update()
   scheduleDraw()
@@ -101,8 +107,23 @@ function scheduleDraw(): void {
   isPlanned = true
   requestAnimationFrame(() => {
     isPlanned = false
+    const hadFocus = document.activeElement !== document.body
     draw()
+    // A control that disappears would leave the focus to the page, and the Tab key would start again at its top.
+    const focused = document.activeElement
+    if (hadFocus && (focused === document.body || !focused?.checkVisibility())) main.focus({ preventScroll: true })
   })
+}
+
+/** Drops what the views have read, because the new access token may not be allowed to see it. */
+function forgetViews(): void {
+  for (const [view, part] of kept) {
+    if (part.forget) part.forget()
+    else kept.delete(view)
+  }
+  if (shown?.part.forget) return
+  shown?.part.close?.()
+  shown = undefined
 }
 
 function draw(): void {
@@ -110,6 +131,9 @@ function draw(): void {
   showHeadline(live)
   showAccess(live)
   outagePart.update(loss)
+  token.update()
+  if (session !== live.session) forgetViews()
+  session = live.session
   cacheNames.update(picture?.contents?.caches.map(({ name }) => name) ?? [])
   const [asked = ''] = location.hash.slice(1).split('?')
   const name = Object.hasOwn(views, asked) && (isLocal || !views[asked]?.isLocal) ? asked : 'overview'
@@ -124,7 +148,7 @@ function draw(): void {
   const view = wanted.isPublic || !picture || picture.contents ? wanted : lockedView
   if (shown?.view !== view) {
     shown?.part.close?.()
-    const part = kept.get(view) ?? (picture && view.make(live, experiment))
+    const part = kept.get(view) ?? (picture || (view.isLasting && session) ? view.make(live, experiment) : undefined)
     shown = part && { view, part }
     if (part && view.isKept) kept.set(view, part)
     content.replaceChildren(part?.element ?? '')

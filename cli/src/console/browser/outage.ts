@@ -5,18 +5,16 @@ import { type Component, el, KeyedList, setText } from './elements.ts'
 import type { Experiment } from './experiment.ts'
 import type { Live } from './live.ts'
 import { StatusLine } from './status-line.ts'
-import { tokenForm } from './token-form.ts'
 
 export function outage(live: Live, experiment: Experiment): Component<Loss | undefined> {
   const [advice, detail, row] = [el('p'), el('p', { class: 'quiet' }), el('div', { class: 'row' })]
   const status = new StatusLine()
-  const token = tokenForm(live)
   const startButton = ({ name }: LocalNode) => {
     const start = () => status.run(`Starting ${name} …`, () => experiment.start(name).then(() => ''))
     return { element: actionButton(live, `Start ${name}`, start), update: () => undefined }
   }
   const buttons = new KeyedList<LocalNode>(row, ({ name }) => name, startButton)
-  const element = el('div', { class: 'outage', hidden: '' }, advice, detail, token, row, status.element)
+  const element = el('div', { class: 'outage', hidden: '' }, advice, detail, row, status.element)
   return {
     element,
     update: (loss) => {
@@ -24,7 +22,6 @@ export function outage(live: Live, experiment: Experiment): Component<Loss | und
       if (loss === undefined) return status.show('')
       setText(advice, loss.advice)
       setText(detail, loss.detail ?? '')
-      token.hidden = !loss.wantsToken
       buttons.update(loss.wantsToken ? [] : live.processes.filter(({ phase }) => phase !== 'running'))
     },
   }

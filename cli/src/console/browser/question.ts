@@ -38,7 +38,10 @@ export function questionView<Q extends Question>(live: Live, options: QuestionOp
     void status.run(options.loadingText, async (signal) => {
       const query = options.query()
       const path = `/answers/${options.question}?${new URLSearchParams(query)}`
-      const answer = await live.ask<Answer<Q>>('POST', path, undefined, signal)
+      // A browser has six connections to the console for all its tabs, so tabs take turns with each slow question.
+      const answer = await navigator.locks.request(options.question, { signal }, () =>
+        live.ask<Answer<Q>>('POST', path, undefined, signal),
+      )
       notes.replaceChildren(...answer.notes.map((note) => el('p', { class: 'note' }, note)))
       result.hidden = false
       return `${options.show(answer, query)} Updated at ${clockText(Date.now())}.`

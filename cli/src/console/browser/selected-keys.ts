@@ -1,4 +1,5 @@
 /** The keys that a search selects in a cache: how they are listed, counted and deleted. */
+import { skippedText } from '../../key-pattern.ts'
 import { countText, plural } from '../../output/format.ts'
 import type { LocatedKey } from '../key-location.ts'
 import { type KeyPage, type KeyQuery, KeySearch } from '../key-search.ts'
@@ -10,6 +11,14 @@ const keysPerCount = 10_000
 const keysPerDelete = 500
 /** The number of characters of a search that a question or a message quotes. */
 const quotedChars = 200
+
+interface Counted {
+  readonly search: KeySearch
+  readonly location: LocatedKey
+  readonly count: number
+  /** The keys to delete by name. Empty for a prefix. */
+  readonly matches: readonly string[]
+}
 
 export class SelectedKeys {
   readonly cache: string
@@ -46,12 +55,17 @@ export class SelectedKeys {
       signal.aborted ? undefined : failWith('Nothing was deleted.')(error),
     )
     if (counted === undefined) return { text: 'Nothing was deleted, because you left the search during the count.' }
-    const { search, location, count, matches } = counted
-    const keys = this.#describe(count, search.isDone)
-    const kept = location.groups ? ' Redis keys inside groups were not searched.' : ''
-    if (count === 0) return { text: `Nothing was deleted, because there are ${keys}.${kept}` }
-    const groups = location.groups ? ' A group counts as one key, and all Redis keys in it are deleted with it.' : ''
-    if (!confirm(`Delete ${keys}?${groups}`)) return { text: 'Nothing was deleted.' }
+    if (counted.count === 0) return { text: this.#nothingText(counted) }
+    const groups = counted.location.groups
+      ? ' A group counts as one key, and all Redis keys in it are deleted with it.'
+      : ''
+    const question = `Delete ${this.#describe(counted)}?${groups}${skippedNote(counted.search)}`
+    if (!confirm(question)) return { text: 'Nothing was deleted.' }
+    // The question may have been open for long, and the nodes do not report how many keys a delete removes.
+    const current = await this.#count(undefined, showProgress).catch(failWith('Nothing was deleted.'))
+    const { search, count, matches } = current
+    if (count === 0) return { text: this.#nothingText(current) }
+    const keys = this.#describe(current)
     const again = 'Select Delete matching keys again to delete the rest.'
     if (search.isPrefix) {
       showProgress(`Deleting ${keys} …`)
@@ -64,14 +78,18 @@ export class SelectedKeys {
         .ask('POST', '/entries/delete', { cache: this.cache, keys: matches.slice(done, done + keysPerDelete) })
         .catch(failWith(`The delete stopped after at least ${progress}. ${again}`))
     }
-    return { text: `Deleted ${keys}.${this.query.text === '' ? '' : kept}`, deleted: search }
+    return { text: `Deleted ${keys}.${this.query.text === '' ? '' : keptText(current)}`, deleted: search }
+  }
+
+  #nothingText(counted: Counted): string {
+    return `Nothing was deleted, because there are ${this.#describe(counted)}.${keptText(counted)}`
   }
 
   /**
    * Counts by listing, because the nodes' own count leaves out stale values and cached misses. It uses that count only for
    * a prefix with more than `keysPerCount` keys, which would take long to list. The search is then not done.
    */
-  async #count(signal: AbortSignal, showProgress: (text: string) => void) {
+  async #count(signal: AbortSignal | undefined, showProgress: (text: string) => void): Promise<Counted> {
     const { search, location } = await this.search(signal)
     const matches: string[] = []
     let count = 0
@@ -90,13 +108,12 @@ export class SelectedKeys {
     return { search, location, count, matches }
   }
 
-  /** The SDK would widen a very long prefix to keys that were not counted, so a prefix goes straight to a node. */
   #clear(prefix: string): Promise<unknown> {
     if (prefix === '') return this.#live.ask('POST', '/entries/clear', { cache: this.cache })
     return this.#live.ask('DELETE', cachePath(this.cache, `keys?${new URLSearchParams({ prefix })}`))
   }
 
-  #describe(count: number, isExact: boolean): string {
+  #describe({ count, search: { isDone: isExact } }: Counted): string {
     const { by, text } = this.query
     const keys = count === 0 ? 'no keys' : `${isExact ? '' : 'at least '}${plural(count, 'key')}`
     if (text === '' && !isExact) return `all keys (at least ${countText(count)}) in cache “${this.cache}”`
@@ -104,4 +121,13 @@ export class SelectedKeys {
     const quoted = visibleText(text.slice(0, quotedChars)) + (text.length > quotedChars ? '…' : '')
     return `${keys} ${by === 'prefix' ? 'starting with' : 'matching'} “${quoted}” in cache “${this.cache}”`
   }
+}
+
+/** Returns a sentence, after a space, about the keys that a search could not judge, if there are any. */
+export function skippedNote({ skipped }: KeySearch): string {
+  return skipped === 0 ? '' : ` ${skippedText(skipped)}.`
+}
+
+function keptText({ search, location }: Counted): string {
+  return `${location.groups ? ' Redis keys inside groups were not searched.' : ''}${skippedNote(search)}`
 }

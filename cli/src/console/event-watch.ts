@@ -1,0 +1,113 @@
+/** Follows the event stream of every node, whether or not a page is open, and keeps the fleet's history. */
+import { followEvents, type RequestOptions } from '../fleet/node-api.ts'
+import { byName, type Survey } from '../fleet/survey.ts'
+import { type FleetIdentity, isSameFleet, type Target } from '../fleet/target.ts'
+import { FleetHistory, type HistoryLine, type NodeReport } from './fleet-history.ts'
+
+/** Timeout for opening a stream. */
+const timeoutMs = 5_000
+
+/** The reply to `GET /events`. */
+export interface FleetEvents {
+  /** The events, newest first. */
+  readonly lines: readonly HistoryLine[]
+  /** The nodes whose streams have opened, and that still respond. */
+  readonly reporters: readonly string[]
+}
+
+export class EventWatch {
+  readonly #history = new FleetHistory()
+  readonly #streams = new Map<string, AbortController>()
+  readonly #reporters = new Set<string>()
+  /** The latest state of each member that any node has reported, with the time of its arrival. */
+  readonly #verdicts = new Map<
+    string,
+    { readonly incarnation: number; readonly isDead: boolean; readonly at: number }
+  >()
+  #identity: FleetIdentity | undefined
+  #era = 0
+  #isLost = false
+
+  /** Changes whenever the result of `read` may have changed. */
+  get revision(): string {
+    return [this.#history.revision, ...this.#reporters].join()
+  }
+
+  read(): FleetEvents {
+    return { lines: this.#history.lines, reporters: [...this.#reporters].sort(byName) }
+  }
+
+  /** Returns the members that are dead according to a report that has arrived since a time of `performance.now()`. */
+  deathsSince(time: number): string[] {
+    return [...this.#verdicts].filter(([, { isDead, at }]) => isDead && at >= time).map(([name]) => name)
+  }
+
+  /** Opens a stream to each responding member that has none. A new stream repeats the events that were missed. */
+  follow({ identity, members }: Survey, options: RequestOptions): void {
+    if (this.#isLost) this.#history.note('The console reaches the fleet again.', Date.now())
+    this.#isLost = false
+    if (identity.fleetIds?.length) {
+      if (this.#identity && !isSameFleet(this.#identity, identity)) {
+        this.#era++
+        this.#verdicts.clear()
+      }
+      this.#identity = identity
+    }
+    // A node without a fleet ID is still starting, and may belong to the next era.
+    const responding = members.filter(({ view }) => view?.fleetIds?.length)
+    // The connection to a machine that has vanished would stay open.
+    this.#keepStreams(responding.map(({ name }) => name))
+    const names = members.map(({ name }) => name)
+    this.#history.keepReporters(names)
+    for (const name of this.#verdicts.keys()) if (!names.includes(name)) this.#verdicts.delete(name)
+    for (const { name, target } of responding) if (!this.#streams.has(name)) void this.#open(name, target, options)
+  }
+
+  /** Records that no node responds. */
+  lose(): void {
+    if (this.#identity && !this.#isLost) {
+      this.#history.note('No node responds to the console.', Date.now())
+      this.#isLost = true
+    }
+    this.close()
+  }
+
+  close(): void {
+    this.#keepStreams([])
+  }
+
+  #take(report: NodeReport, era: number): void {
+    this.#history.add(report, era)
+    if (report.type !== 'member') return
+    const { name, incarnation, status } = report
+    const known = this.#verdicts.get(name)
+    const isDead = status === 'dead'
+    const isNewer =
+      !known || incarnation > known.incarnation || (incarnation === known.incarnation && isDead && !known.isDead)
+    if (isNewer) this.#verdicts.set(name, { incarnation, isDead, at: performance.now() })
+  }
+
+  #keepStreams(names: readonly string[]): void {
+    for (const [name, stream] of this.#streams) if (!names.includes(name)) stream.abort()
+    for (const name of this.#reporters) if (!names.includes(name)) this.#reporters.delete(name)
+  }
+
+  async #open(name: string, target: Target, options: RequestOptions): Promise<void> {
+    const stream = new AbortController()
+    const era = this.#era
+    this.#streams.set(name, stream)
+    try {
+      for await (const report of await followEvents(target, { ...options, timeoutMs, signal: stream.signal })) {
+        // A load balancer may lead to another node, whose events are then read twice or out of order.
+        if (report.node !== name) break
+        this.#reporters.add(name)
+        this.#take(report as unknown as NodeReport, era)
+      }
+    } catch {
+      // The next poll opens the stream again, if the node responds.
+      this.#reporters.delete(name)
+    }
+    stream.abort()
+    this.#streams.delete(name)
+  }
+}

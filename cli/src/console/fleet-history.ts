@@ -1,0 +1,221 @@
+/**
+ * The fleet's history, merged from the events of all nodes. Every node reports a change when it learns of it, so the
+ * history keeps one event for all reports of a change, with the time of the earliest.
+ *
+ *      member             reports with the same name, incarnation and status
+ *      ring               reports of the same ring that follow the same member event
+ *      cut                reports of different nodes whose versions overlap
+ *      move, evictions    only the affected node reports them
+ *
+ * Times come from the nodes' clocks.
+ */
+import { wallMsOf } from '@ringhold/cache-node/internal/settings'
+import { type Status, statuses } from '@ringhold/sdk/internal/membership'
+import { plural } from '../output/format.ts'
+
+/** The number of events of each type that are kept, so that many invalidations cannot push out an outage. */
+export const eventsMax = 500
+/** A member's incarnations start again when it returns after it was forgotten, which takes a day. */
+const forgottenMs = 86_400_000
+/** Nodes of the previous version report no versions. Their reports within this time count as one invalidation. */
+const sameCutMs = 1_000
+
+/** The fields of a node's event that the history uses. Types that later versions add are ignored. */
+export type NodeReport = { readonly id: string; readonly time: string; readonly node: string } & (
+  | MemberChange
+  | RingChange
+  | Cut
+  | Burst
+)
+
+interface MemberChange {
+  readonly type: 'member'
+  readonly name: string
+  readonly status: Status | 'forgotten'
+  readonly incarnation: number
+}
+
+interface RingChange {
+  readonly type: 'ring'
+  readonly ring: string
+  readonly members: number
+}
+
+interface Cut {
+  readonly type: 'cut'
+  readonly cache: string
+  readonly tags?: number
+  readonly versions?: readonly [number, number]
+}
+
+type Burst = { readonly type: 'move' | 'evictions' } & (
+  | { readonly state: 'begun' }
+  | { readonly state: 'done'; readonly entries: number; readonly ms: number }
+)
+
+export interface HistoryLine {
+  readonly id: number
+  /** The time in milliseconds since the Unix epoch. */
+  readonly at: number
+  readonly text: string
+}
+
+interface Kept extends HistoryLine {
+  readonly report?: NodeReport
+  /** Is equal for all reports of one member change or ring change. */
+  readonly identity?: string
+  /** Counts the restarts of the whole fleet before the event. */
+  readonly era?: number
+}
+
+/** What the history knows of the process that currently reports under a node's name. */
+interface Reporter {
+  readonly process: string
+  lastNumber: number
+  isJoining: boolean
+  /** The members that it has mentioned. */
+  readonly members: Set<string>
+  /** The identity of its latest member change, which explains its next ring. */
+  cause?: string | undefined
+  readonly begunAt: Partial<Record<Burst['type'], number>>
+}
+
+export class FleetHistory {
+  /** Changes whenever the lines may have changed. */
+  revision = 0
+  readonly #kept = new Map<string, Kept[]>()
+  readonly #reporters = new Map<string, Reporter>()
+
+  /** The events, newest first. */
+  get lines(): HistoryLine[] {
+    const sorted = [...this.#kept.values()].flat().sort((a, b) => a.at - b.at || a.id - b.id)
+    return changesAmong(sorted)
+      .map(({ id, at, text }) => ({ id, at, text }))
+      .reverse()
+  }
+
+  /** Takes one node's events in their order. It skips those that a new stream repeats. */
+  add(report: NodeReport, era: number): void {
+    const reporter = this.#reporterOf(report)
+    if (reporter === undefined) return
+    const at = Date.parse(report.time)
+    if (report.type === 'member') {
+      const { name, status, incarnation } = report
+      if (name === report.node) reporter.isJoining = status === 'joining'
+      // A node that has just started lists the members that it finds, although they have not changed.
+      const isDiscovery = reporter.isJoining && !reporter.members.has(name)
+      if (status === 'forgotten') reporter.members.delete(name)
+      else reporter.members.add(name)
+      reporter.cause = isDiscovery ? undefined : `${era} ${name} ${incarnation} ${status}`
+      const text = status === 'left' ? `${name} left the fleet.` : `${name} is ${status}.`
+      if (reporter.cause) this.#addChange({ at, text, report, era, identity: reporter.cause })
+    } else if (report.type === 'ring') {
+      if (reporter.cause === undefined || reporter.isJoining) return
+      const text = `The ring has ${plural(report.members, 'node')}.`
+      this.#addChange({ at, text, report, era, identity: `${reporter.cause} ${report.ring}` })
+    } else if (report.type === 'cut') {
+      if (report.versions !== undefined || !reporter.isJoining) this.#addCut(report, at)
+    } else if (report.type === 'move' || report.type === 'evictions') {
+      if (report.state === 'begun') reporter.begunAt[report.type] = at
+      // A node reports the end only after several quiet seconds.
+      const begunAt = reporter.begunAt[report.type]
+      const trueAt = report.state === 'done' && begunAt !== undefined ? begunAt + report.ms : at
+      this.#keep(report.type, { at: trueAt, text: burstText(report) })
+    }
+  }
+
+  /** Adds what the console has seen itself, because no node can report that all of them are gone. */
+  note(text: string, at: number): void {
+    this.#keep('note', { at, text })
+  }
+
+  /** Drops what it knows of the nodes that are no longer members. Their events stay. */
+  keepReporters(names: readonly string[]): void {
+    for (const name of this.#reporters.keys()) if (!names.includes(name)) this.#reporters.delete(name)
+  }
+
+  /** Returns the reporter of an event, or undefined if the event is not new. */
+  #reporterOf({ id, node }: NodeReport): Reporter | undefined {
+    const [process = '', number] = id.split('-')
+    const known = this.#reporters.get(node)
+    const reporter: Reporter =
+      known?.process === process ? known : { process, lastNumber: 0, isJoining: false, members: new Set(), begunAt: {} }
+    this.#reporters.set(node, reporter)
+    if (Number(number) <= reporter.lastNumber) return undefined
+    reporter.lastNumber = Number(number)
+    return reporter
+  }
+
+  #addChange(event: Required<Omit<Kept, 'id'>>): void {
+    const { report, identity, at } = event
+    this.#keepEarliest(report, event, (kept) => kept.identity === identity && Math.abs(kept.at - at) < forgottenMs)
+  }
+
+  #addCut(report: NodeReport & Cut, reportedAt: number): void {
+    const { cache, tags, versions } = report
+    const text =
+      tags === undefined ? `Cache “${cache}” was cleared.` : `Invalidated ${plural(tags, 'tag')} in cache “${cache}”.`
+    // A node that was down or paused applies an invalidation late. Its version has the true time.
+    const at = Math.min(reportedAt, versions ? wallMsOf(versions[0]) : reportedAt)
+    this.#keepEarliest(report, { at, text, report }, (kept) => isSameCut(kept.report as NodeReport & Cut, report))
+  }
+
+  /** Keeps an event in place of the other reports of it, unless one of those was made earlier. */
+  #keepEarliest({ type, time }: NodeReport, event: Omit<Kept, 'id'>, isSame: (kept: Kept) => boolean): void {
+    const all = this.#kept.get(type) ?? []
+    const same = all.filter(isSame)
+    if (same.some(({ report }) => (report as NodeReport).time <= time)) return
+    this.#kept.set(
+      type,
+      all.filter((kept) => !same.includes(kept)),
+    )
+    this.#keep(type, event)
+  }
+
+  #keep(type: string, event: Omit<Kept, 'id'>): void {
+    const all = [...(this.#kept.get(type) ?? []), { ...event, id: ++this.revision }]
+    this.#kept.set(type, all.sort((a, b) => a.at - b.at).slice(-eventsMax))
+  }
+}
+
+/** Leaves out the events that only repeat a member's status or the ring's size, because a node has learned of them late. */
+function changesAmong(sorted: readonly Kept[]): Kept[] {
+  const members = new Map<string, MemberChange>()
+  let ring = ''
+  return sorted.filter(({ report, era }) => {
+    if (report?.type === 'ring') {
+      const before = ring
+      ring = `${era} ${report.members}`
+      return ring !== before
+    }
+    if (report?.type !== 'member') return true
+    const before = members.get(`${era} ${report.name}`)
+    const isOutdated = before?.incarnation === report.incarnation && rankOf(report) < rankOf(before)
+    if (isOutdated && before.status !== 'forgotten') return false
+    members.set(`${era} ${report.name}`, report)
+    return before?.status !== report.status
+  })
+}
+
+function rankOf({ status }: MemberChange): number {
+  return status === 'forgotten' ? statuses.length : statuses.indexOf(status)
+}
+
+function isSameCut(a: NodeReport & Cut, b: NodeReport & Cut): boolean {
+  if (a.cache !== b.cache || (a.tags === undefined) !== (b.tags === undefined)) return false
+  if (a.id.split('-')[0] === b.id.split('-')[0]) return false
+  if (a.versions && b.versions) return a.versions[0] <= b.versions[1] && b.versions[0] <= a.versions[1]
+  return Math.abs(Date.parse(a.time) - Date.parse(b.time)) <= sameCutMs
+}
+
+function burstText(burst: NodeReport & Burst): string {
+  const { type, node } = burst
+  if (burst.state === 'begun')
+    return type === 'move'
+      ? `Rebalancing to ${node} started.`
+      : `${node} is out of memory and started evicting entries.`
+  // A node looks at its counters twice a second, so it cannot measure more exactly.
+  const duration = burst.ms < 750 ? 'less than a second' : `about ${Math.round(burst.ms / 1_000)} s`
+  const entries = plural(burst.entries, 'entry', 'entries')
+  return type === 'move' ? `${entries} moved to ${node} in ${duration}.` : `${node} evicted ${entries} in ${duration}.`
+}

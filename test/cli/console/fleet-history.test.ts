@@ -1,0 +1,137 @@
+import { eventsMax, FleetHistory } from '#cli/console/fleet-history.js'
+import { versionEpochMs, versionsPerMs } from '#node/store/hybrid-clock.js'
+import { test } from '#tap'
+
+const member = (name, status, incarnation = 1) => ({ type: 'member', name, status, incarnation })
+const ring = (members) => ({ type: 'ring', ring: `r${members}`, members })
+const versionAt = (seconds) => seconds * 1_000 * versionsPerMs
+const cut = (from, to, tags) => ({ type: 'cut', cache: 'c', tags, versions: [from, to].map(versionAt) })
+
+/** Returns the log of one process of a node, from pairs of a time in seconds and an event. */
+function logOf(node, process, ...events) {
+  return events.map(([seconds, event], at) => {
+    const time = new Date(versionEpochMs + seconds * 1_000).toISOString()
+    return { id: `${process}-${at + 1}`, time, node, ...event }
+  })
+}
+
+const linesOf = ({ lines }) => lines.map(({ at, text }) => `${(at - versionEpochMs) / 1_000} ${text}`).reverse()
+
+/** Checks the history for both orders of the logs. Each log is read twice, as after a reconnection. */
+function checkMerge(t, logs, expected) {
+  for (const order of [logs, logs.toReversed()]) {
+    const history = new FleetHistory()
+    for (const report of order.flatMap((log) => [...log, ...log])) history.add(report, 0)
+    t.strictSame(linesOf(history), expected)
+  }
+}
+
+test('an outage is listed once, at the time of its earliest report', async (t) => {
+  const logs = [
+    logOf(
+      'b',
+      'p',
+      [10, member('a', 'dead')],
+      [10, ring(2)],
+      [20, member('a', 'joining', 2)],
+      [22, member('a', 'alive', 2)],
+      [22, ring(3)],
+    ),
+    logOf(
+      'c',
+      'q',
+      [11, member('a', 'suspect')],
+      [12, member('a', 'dead')],
+      [12, ring(2)],
+      [23, member('a', 'alive', 2)],
+      [23, ring(3)],
+    ),
+    logOf(
+      'a',
+      'r',
+      [19, member('a', 'joining')],
+      [19, ring(0)],
+      [20, member('b', 'alive')],
+      [20, ring(2)],
+      [21, member('a', 'alive', 2)],
+      [21, ring(3)],
+    ),
+  ]
+  checkMerge(t, logs, [
+    '10 a is dead.',
+    '10 The ring has 2 nodes.',
+    '20 a is joining.',
+    '21 a is alive.',
+    '21 The ring has 3 nodes.',
+  ])
+})
+
+test('incarnations start again after a restart of the fleet, and after a member was forgotten', async (t) => {
+  const history = new FleetHistory()
+  const log = logOf(
+    'b',
+    'p',
+    [1, member('a', 'alive')],
+    [2, member('a', 'dead')],
+    [90_000, member('a', 'forgotten')],
+    [90_001, member('a', 'alive')],
+  )
+  for (const report of log) history.add(report, 0)
+  for (const report of logOf('b', 'q', [90_002, member('a', 'alive')])) history.add(report, 1)
+  t.strictSame(linesOf(history), [
+    '1 a is alive.',
+    '2 a is dead.',
+    '90000 a is forgotten.',
+    '90001 a is alive.',
+    '90002 a is alive.',
+  ])
+})
+
+test('an invalidation counts once, however the nodes have combined it, and keeps its time', async (t) => {
+  const [first, second] = [
+    logOf('a', 'p', [3, cut(1, 3, 3)], [9, cut(8, 8)]),
+    logOf('b', 'q', [2, cut(1, 1, 1)], [4, cut(2, 3, 2)]),
+  ]
+  const late = logOf('c', 'r', [60, cut(1, 3, 3)], [60, cut(8, 8)])
+  checkMerge(
+    t,
+    [first, second, late],
+    ['1 Invalidated 1 tag in cache “c”.', '2 Invalidated 2 tags in cache “c”.', '8 Cache “c” was cleared.'],
+  )
+  checkMerge(t, [late], ['1 Invalidated 3 tags in cache “c”.', '8 Cache “c” was cleared.'])
+})
+
+test('the invalidations of nodes of the previous version are merged by time', async (t) => {
+  const clear = { type: 'cut', cache: 'c' }
+  const logs = [
+    logOf('a', 'p', [1, clear], [5, clear]),
+    logOf('b', 'q', [1.5, clear]),
+    logOf('c', 'r', [9, member('c', 'joining')], [9, clear]),
+  ]
+  checkMerge(t, logs, ['1 Cache “c” was cleared.', '5 Cache “c” was cleared.'])
+})
+
+test('the end of an activity has its own time, and no more precision than was measured', async (t) => {
+  const burst = (type, from, ms) => [
+    [from, { type, state: 'begun' }],
+    [from + ms / 1_000 + 5, { type, state: 'done', entries: 9, ms }],
+  ]
+  checkMerge(
+    t,
+    [logOf('a', 'p', ...burst('move', 1, 0), ...burst('evictions', 10, 3_000))],
+    [
+      '1 Rebalancing to a started.',
+      '1 9 entries moved to a in less than a second.',
+      '10 a is out of memory and started evicting entries.',
+      '13 a evicted 9 entries in about 3 s.',
+    ],
+  )
+})
+
+test('the oldest events of a type are dropped, and those of other types stay', async (t) => {
+  const history = new FleetHistory()
+  const cuts = Array.from({ length: eventsMax + 1 }, (_, at) => [at + 2, cut(at + 2, at + 2)])
+  for (const report of logOf('a', 'p', [1, member('b', 'dead')], ...cuts)) history.add(report, 0)
+  const lines = linesOf(history)
+  t.strictSame([lines.length, ...lines.slice(0, 2)], [eventsMax + 1, '1 b is dead.', '3 Cache “c” was cleared.'])
+})
