@@ -13,7 +13,7 @@ const hashSuffix = /#[0-9a-f]{64}$/
 const encoder = new TextEncoder()
 
 /** `unknown` means that the answer depends on the part of a long key that is not stored. */
-export type Verdict = 'match' | 'mismatch' | 'unknown'
+export type KeyVerdict = 'match' | 'mismatch' | 'unknown'
 
 /** One element of a pattern: `*`, or a test for a single character. `literal` is set if only that character passes. */
 type Element = '*' | { readonly literal?: string; readonly accepts: (character: string) => boolean }
@@ -38,7 +38,7 @@ export class KeyPattern {
   }
 
   /** Judges a key as the nodes list it. The whole shortened name, as pasted from a listing, names its key. */
-  judge(listed: string): Verdict {
+  judge(listed: string): KeyVerdict {
     const start = shortenedStartIn(listed)
     if (start === undefined) return this.matches(listed) ? 'match' : 'mismatch'
     const elements = this.#elements

@@ -2,7 +2,7 @@
 import { followEvents, type RequestOptions } from '../fleet/node-api.ts'
 import { byName, type Survey } from '../fleet/survey.ts'
 import { type FleetIdentity, isSameFleet, type Target } from '../fleet/target.ts'
-import { FleetHistory, type HistoryLine, type NodeReport } from './fleet-history.ts'
+import { type EventReport, FleetHistory, type HistoryLine } from './fleet-history.ts'
 
 /** Timeout for opening a stream. */
 const timeoutMs = 5_000
@@ -76,7 +76,7 @@ export class EventWatch {
     this.#keepStreams([])
   }
 
-  #take(report: NodeReport, era: number): void {
+  #take(report: EventReport, era: number): void {
     this.#history.add(report, era)
     if (report.type !== 'member') return
     const { name, incarnation, status } = report
@@ -101,7 +101,7 @@ export class EventWatch {
         // A load balancer may lead to another node, whose events are then read twice or out of order.
         if (report.node !== name) break
         this.#reporters.add(name)
-        this.#take(report as unknown as NodeReport, era)
+        this.#take(report as unknown as EventReport, era)
       }
     } catch {
       // The next poll opens the stream again, if the node responds.

@@ -21,7 +21,7 @@ const forgottenMs = 86_400_000
 const sameCutMs = 1_000
 
 /** The fields of a node's event that the history uses. Types that later versions add are ignored. */
-export type NodeReport = { readonly id: string; readonly time: string; readonly node: string } & (
+export type EventReport = { readonly id: string; readonly time: string; readonly node: string } & (
   | MemberChange
   | RingChange
   | Cut
@@ -61,7 +61,7 @@ export interface HistoryLine {
 }
 
 interface Kept extends HistoryLine {
-  readonly report?: NodeReport
+  readonly report?: EventReport
   /** Is equal for all reports of one member change or ring change. */
   readonly identity?: string
   /** Counts the restarts of the whole fleet before the event. */
@@ -95,7 +95,7 @@ export class FleetHistory {
   }
 
   /** Takes one node's events in their order. It skips those that a new stream repeats. */
-  add(report: NodeReport, era: number): void {
+  add(report: EventReport, era: number): void {
     const reporter = this.#reporterOf(report)
     if (reporter === undefined) return
     const at = Date.parse(report.time)
@@ -135,7 +135,7 @@ export class FleetHistory {
   }
 
   /** Returns the reporter of an event, or undefined if the event is not new. */
-  #reporterOf({ id, node }: NodeReport): Reporter | undefined {
+  #reporterOf({ id, node }: EventReport): Reporter | undefined {
     const [process = '', number] = id.split('-')
     const known = this.#reporters.get(node)
     const reporter: Reporter =
@@ -151,20 +151,20 @@ export class FleetHistory {
     this.#keepEarliest(report, event, (kept) => kept.identity === identity && Math.abs(kept.at - at) < forgottenMs)
   }
 
-  #addCut(report: NodeReport & Cut, reportedAt: number): void {
+  #addCut(report: EventReport & Cut, reportedAt: number): void {
     const { cache, tags, versions } = report
     const text =
       tags === undefined ? `Cache “${cache}” was cleared.` : `Invalidated ${plural(tags, 'tag')} in cache “${cache}”.`
     // A node that was down or paused applies an invalidation late. Its version has the true time.
     const at = Math.min(reportedAt, versions ? wallMsOf(versions[0]) : reportedAt)
-    this.#keepEarliest(report, { at, text, report }, (kept) => isSameCut(kept.report as NodeReport & Cut, report))
+    this.#keepEarliest(report, { at, text, report }, (kept) => isSameCut(kept.report as EventReport & Cut, report))
   }
 
   /** Keeps an event in place of the other reports of it, unless one of those was made earlier. */
-  #keepEarliest({ type, time }: NodeReport, event: Omit<Kept, 'id'>, isSame: (kept: Kept) => boolean): void {
+  #keepEarliest({ type, time }: EventReport, event: Omit<Kept, 'id'>, isSame: (kept: Kept) => boolean): void {
     const all = this.#kept.get(type) ?? []
     const same = all.filter(isSame)
-    if (same.some(({ report }) => (report as NodeReport).time <= time)) return
+    if (same.some(({ report }) => (report as EventReport).time <= time)) return
     this.#kept.set(
       type,
       all.filter((kept) => !same.includes(kept)),
@@ -201,14 +201,14 @@ function rankOf({ status }: MemberChange): number {
   return status === 'forgotten' ? statuses.length : statuses.indexOf(status)
 }
 
-function isSameCut(a: NodeReport & Cut, b: NodeReport & Cut): boolean {
+function isSameCut(a: EventReport & Cut, b: EventReport & Cut): boolean {
   if (a.cache !== b.cache || (a.tags === undefined) !== (b.tags === undefined)) return false
   if (a.id.split('-')[0] === b.id.split('-')[0]) return false
   if (a.versions && b.versions) return a.versions[0] <= b.versions[1] && b.versions[0] <= a.versions[1]
   return Math.abs(Date.parse(a.time) - Date.parse(b.time)) <= sameCutMs
 }
 
-function burstText(burst: NodeReport & Burst): string {
+function burstText(burst: EventReport & Burst): string {
   const { type, node } = burst
   if (burst.state === 'begun')
     return type === 'move'
