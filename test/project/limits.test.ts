@@ -91,8 +91,13 @@ const sources = readdirSync(new URL(nodeSources, root), { recursive: true, encod
   .map((file) => file.replaceAll(sep, '/'))
   .filter((file) => file.endsWith('.ts') && !file.startsWith('testing/'))
   .map((file) => nodeSources + file)
+const otherSources = [
+  'sdk/src/protocol/limits.ts',
+  'sdk/src/collections/local-limits.ts',
+  'cli/src/console/fleet-history.ts',
+]
 const constants = new Map(
-  [...sources, 'sdk/src/protocol/limits.ts', 'sdk/src/collections/local-limits.ts'].flatMap((path) =>
+  [...sources, ...otherSources].flatMap((path) =>
     [...constantsIn(read(path))].map(([name, value]) => [idOf(path, name), value] as const),
   ),
 )
