@@ -66,7 +66,8 @@ const calls: Record<
   'a rate limit that is extended': [
     (client) =>
       new Promise((resolve) => {
-        ;new (fastifyRateLimitStore(client))({ continueExceeding: true }).incr('ip', resolve, 60_000, 0)
+        const Store = fastifyRateLimitStore(client, { prefix: 'rate-limit:' })
+        new Store({ continueExceeding: true }).incr('ip', resolve, 60_000, 0)
       }),
     'rate-limit:ip',
     null,

@@ -84,7 +84,7 @@ test('with forced forwarding, a client contacts only its configured address, eve
 test('the error of a call or a store reaches the visitor with a 5xx status, and keeps its code', async (t) => {
   const { socket } = await securedNode(t)
   const client = clientOf(t, { nodes: socket, token: 'wrong' })
-  const express = limits.expressRateLimitStore(client)
+  const express = limits.expressRateLimitStore(client, { prefix: 'rate-limit:' })
   const limiter = new (limits.flexibleRateLimiter(client, flexible))({ points: 5, duration: 1 })
   const large = { cookie: {}, cart: 'x'.repeat(2_000_000) }
   const calls = [

@@ -21,7 +21,7 @@ interface Request {
 
 const handlers: Record<string, (request: Request) => Promise<unknown>> = {
   async 'a rate limit with refunds'({ cache, key, at, time }) {
-    const store = expressRateLimitStore(cache)
+    const store = expressRateLimitStore(cache, { prefix: 'rate-limit:' })
     await store.increment(key)
     await time.sleep((at * 7) % 50)
     await store.decrement(key)
