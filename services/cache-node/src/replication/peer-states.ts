@@ -37,25 +37,47 @@ const mergeWindowMs = 60_000
 export const returnedClaimMsMax = 10_000
 const never = Number.NEGATIVE_INFINITY
 
-/** What this node has observed of one peer. Only this file uses the fields, except for `missed`. */
+/**
+ * What this node has observed of one peer. Only `PeerStates` uses the fields, except for `missed`. In the table, a
+ * message is a request or a reply from the peer, which `received` records.
+ *
+ *      field                  set by                  cleared by                         read by
+ *
+ *      Is the peer running?
+ *      lastContactAt          a message               nothing                            hasContactSince, probe
+ *      isSilent               requestIsSlow           a message, clearSilent             stateOf
+ *      probedAt, reportedAt   probe                   nothing                            probe
+ *      unresponsiveUntil      probesFailed            a message, its time                stateOf, hasStopped, admitsWrite
+ *      crashedUntil           refusalConfirmed        a message, its time                hasStopped
+ *
+ *      Do this node's requests reach the peer?
+ *      forwardFailedAt        forwardFailed           a message, its age                 cannotReach
+ *      writeRetryAt           writeFailed,            a reply                            admitsWrite
+ *                             admitsWrite
+ *      returnedAt             viewChanged             a reply, its age                   cannotReachSinceReturn
+ *      claimedAt              claimSent               viewChanged, wasAway               cannotReachSinceReturn
+ *
+ *      Do the peer's requests reach this node?
+ *      cannotBeReachedUntil   unreachedBy             a request, after `withdrawalMs`    cannotBeReachedBy
+ */
 export class Peer {
   readonly missed = new MissedWrites()
   lastContactAt = never
+  isSilent = false
   probedAt = never
   /** When this node last probed the peer only because a client had reported it as silent. */
   reportedAt = never
-  isSilent = false
   unresponsiveUntil = never
   crashedUntil = never
-  unreachableAt = never
-  /** Until when this node may be missing the peer's writes unawares. It is infinite while its requests do not arrive. */
-  unreachedUntil = never
-  /** When to try replicating to the peer again after a failure, or undefined if it has replied since. */
+  forwardFailedAt = never
+  /** When to try replicating to the peer again after a failure. */
   writeRetryAt: number | undefined = undefined
-  /** When the peer returned after this node had declared it dead, unless it has replied since. */
+  /** When the peer returned after this node had declared it dead. */
   returnedAt = never
   /** When this node first sent the peer a claim, since the peer's return and since its own last pause. */
   claimedAt: number | undefined = undefined
+  /** Until when this node may be missing the peer's writes unawares. It is infinite while its requests do not arrive. */
+  cannotBeReachedUntil = never
 }
 
 /** A dead member's process, with the time and this node's own incarnation when it first saw the member as dead. */
@@ -126,13 +148,13 @@ export class PeerStates {
   }
 
   /** Returns whether a member may have been unable to send this node its writes, and to withdraw its permit. */
-  isUnreachedBy(member: string): boolean {
-    return this.#context.now < (this.#peers.get(member)?.unreachedUntil ?? never)
+  cannotBeReachedBy(member: string): boolean {
+    return this.#context.now < (this.#peers.get(member)?.cannotBeReachedUntil ?? never)
   }
 
   /** Returns whether a forwarded command failed to reach the member a moment ago. */
-  isUnreachable(member: string): boolean {
-    return this.#context.now - (this.#peers.get(member)?.unreachableAt ?? never) < unreachableMs
+  cannotReach(member: string): boolean {
+    return this.#context.now - (this.#peers.get(member)?.forwardFailedAt ?? never) < unreachableMs
   }
 
   /** Returns whether a request or a reply has arrived from the member after the given time. */
@@ -170,11 +192,12 @@ export class PeerStates {
     peer.isSilent = false
     peer.unresponsiveUntil = never
     peer.crashedUntil = never
-    peer.unreachableAt = never
+    peer.forwardFailedAt = never
     if (message === 'reply') {
       peer.writeRetryAt = undefined
       peer.returnedAt = never
-    } else if (peer.unreachedUntil === Number.POSITIVE_INFINITY) peer.unreachedUntil = this.#context.now + withdrawalMs
+    } else if (peer.cannotBeReachedUntil === Number.POSITIVE_INFINITY)
+      peer.cannotBeReachedUntil = this.#context.now + withdrawalMs
   }
 
   claimSent(member: string): void {
@@ -190,7 +213,7 @@ export class PeerStates {
    * Returns whether a member has just returned from the dead, but its link to this node is still broken. A claim need
    * not wait for it, because it has given up the ring tokens of other nodes when it refuted its death.
    */
-  hasReturnedUnreached(member: string): boolean {
+  cannotReachSinceReturn(member: string): boolean {
     const { now } = this.#context
     const { returnedAt, claimedAt = now } = this.get(member)
     return now - returnedAt < mergeWindowMs && now - claimedAt >= returnedClaimMsMax
@@ -198,7 +221,7 @@ export class PeerStates {
 
   /** Records that a member's requests do not reach this node. */
   unreachedBy(member: string): void {
-    if (this.#context.view.has(member)) this.get(member).unreachedUntil = Number.POSITIVE_INFINITY
+    if (this.#context.view.has(member)) this.get(member).cannotBeReachedUntil = Number.POSITIVE_INFINITY
   }
 
   writeFailed(peer: Peer): void {
@@ -206,7 +229,7 @@ export class PeerStates {
   }
 
   forwardFailed(member: string): void {
-    this.get(member).unreachableAt = this.#context.now
+    this.get(member).forwardFailedAt = this.#context.now
   }
 
   /** Resets every peer's `isSilent` flag. Each tick then sets it again for the peers whose replies are still late. */

@@ -235,7 +235,7 @@ export class ForwardBatches {
   /** Returns whether a batch may be opened, which requires that the coordinator is healthy and this node is ready. */
   #mayBatchFor(owner: string): boolean {
     const { peers, readiness } = this.#options
-    const isHealthy = peers.stateOf(owner) === 'responding' && !peers.isSuspect(owner) && !peers.isUnreachable(owner)
+    const isHealthy = peers.stateOf(owner) === 'responding' && !peers.isSuspect(owner) && !peers.cannotReach(owner)
     return isHealthy && readiness(this.#context.now) === 'yes'
   }
 

@@ -150,7 +150,7 @@ export class Routing {
     const isForwarded = origin === 'forwarded' || origin === 'failover'
     const isCrowded = (pending.queue?.behind.length ?? 0) > behindMax
     const holder = isForwarded || isCrowded || pending.isSentToPreviousHolder ? undefined : claims.holderOf(token)
-    if (holder !== undefined && !this.#peers.isUnreachable(holder)) {
+    if (holder !== undefined && !this.#peers.cannotReach(holder)) {
       pending.isSentToPreviousHolder = true
       this.#sendTo(pending, holder)
       return
@@ -332,7 +332,7 @@ export class Routing {
         if (owners.slice(0, rank).every(isGone) && failovers.mayFailOver(pending.token)) return this.#failOver(pending)
         break
       }
-      if (this.#peers.isAway(owner) || this.#peers.isUnreachable(owner)) continue
+      if (this.#peers.isAway(owner) || this.#peers.cannotReach(owner)) continue
       if (rank === 0 && this.#mayFailOverQuickly(pending.token, owners)) continue
       pending.rank = rank
       if (rank > 0 || !this.#options.batch(pending)) this.#sendTo(pending, owner)

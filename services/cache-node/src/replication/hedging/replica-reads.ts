@@ -123,7 +123,7 @@ export class ReplicaReads {
    */
   mayAnswer(token: number): boolean {
     const { ownership, readiness, peers } = this.#options
-    if (peers.isUnreachedBy(this.#context.ring.coordinator(token) ?? '')) return false
+    if (peers.cannotBeReachedBy(this.#context.ring.coordinator(token) ?? '')) return false
     return this.hasPermit(token) && !ownership.isClaiming && readiness(this.#context.now) === 'yes'
   }
 

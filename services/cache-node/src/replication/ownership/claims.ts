@@ -244,7 +244,7 @@ export class Claims {
       let mayComplete = true
       for (const [name, { hasReplied, retryAt }] of claim.progressByPeer) {
         if (!hasReplied && retryAt <= now) this.#send(claim, name)
-        mayComplete &&= hasReplied || this.#peers.hasReturnedUnreached(name)
+        mayComplete &&= hasReplied || this.#peers.cannotReachSinceReturn(name)
       }
       if (mayComplete) this.#completeIfReplied(claim)
       isSlow ||= now - claim.startedAt > slowClaimMs
@@ -493,7 +493,7 @@ export class Claims {
     if (!this.#open.has(claim) || (this.#context.now < this.#aloneAt && this.#peers.isIsolated)) return
     const pendingPeers = new Set<string>()
     for (const [name, { hasReplied }] of claim.progressByPeer)
-      if (!hasReplied && !this.#peers.hasReturnedUnreached(name)) pendingPeers.add(name)
+      if (!hasReplied && !this.#peers.cannotReachSinceReturn(name)) pendingPeers.add(name)
     if (pendingPeers.size > 0 && claim.requiredReplies === 'all-peers') return
     const { ring } = this.#context
     const granted = new TokenSet()
