@@ -12,4 +12,12 @@ export interface Intended {
   boundOf(release: number): number
 }
 
-export const intended: readonly Intended[] = []
+export const intended: readonly Intended[] = [
+  {
+    name: 'echoes between nodes',
+    reason: 'A node whose outgoing packets are lost stops before it loses a write.',
+    covers: (_, figure) => figure === 'nodes: messages',
+    // Three nodes send about 13 more messages a second, whatever their load, and no program takes a minute.
+    boundOf: (release) => Math.min(1.7 * release, release + 700),
+  },
+]

@@ -11,6 +11,7 @@
  */
 import type { View } from '@ringhold/sdk/internal/membership'
 import type { Ring, RingInput } from '@ringhold/sdk/ring'
+import type { OtherTraffic } from './membership/contacts.ts'
 import { Membership, type MembershipEffect, type MembershipOptions } from './membership/membership.ts'
 import { RingOfView } from './membership/ring-of-view.ts'
 import type { ReplicationEffect } from './replication/context.ts'
@@ -22,11 +23,13 @@ import { entriesOf, Handover, type HandoverEnd, type LeaveSettings } from './rep
 
 export type EffectOnReplication = Extract<
   MembershipEffect,
-  { type: 'view' | 'found-fleet' | 'woke' | 'cut-off' | 'unresponsive' | 'crashed' | 'unreached-by' | 'drop-entries' }
+  | { type: 'view' | 'found-fleet' | 'woke' | 'drop-entries' | 'sought-dead' }
+  | { type: 'cut-off' | 'unresponsive' | 'crashed' | 'unreached' | 'unreached-by' }
 >
 
 export type EffectOnMembership =
   | Extract<ReplicationEffect, { type: 'suspect-ring' | 'probe' | 'probe-refusing' | 'filled' | 'prepare-ring' }>
+  | Extract<ReplicationEffect, { type: 'misses-writes' | 'seek-dead' }>
   /** The driver reports that a replication request to this member has failed. */
   | { readonly type: 'request-failed'; readonly member: string }
 
@@ -45,7 +48,7 @@ export type LeaveStep =
   | { readonly type: 'end'; readonly end: HandoverEnd; readonly ms: number }
 
 export interface NodeCoreOptions {
-  readonly engine: Omit<ReplicationEngineOptions, 'readiness' | 'mayBeCutOffSince'>
+  readonly engine: Omit<ReplicationEngineOptions, 'readiness' | 'mayBeCutOffSince' | 'mayAnswerUnawares'>
   /** Reports for how long the machine may have been suspended, until the membership has been notified. */
   readonly clock: { readonly suspectedPauseMs: number }
   readonly parts?: PartsFactory
@@ -80,13 +83,24 @@ export class NodeCore {
     this.rings = new RingOfView(engine.fleet, ringOf)
     const readiness = (now: number): Readiness => this.readiness(now)
     const mayBeCutOffSince = (since: number): boolean => this.#membership?.mayBeCutOffSince(since) === true
-    this.engine = new ReplicationEngine({ ...engine, readiness, mayBeCutOffSince }, parts)
+    const mayAnswerUnawares = (replica: string, since: number, now: number): boolean =>
+      this.#membership?.mayAnswerUnawares(replica, since, now) === true
+    this.engine = new ReplicationEngine({ ...engine, readiness, mayBeCutOffSince, mayAnswerUnawares }, parts)
   }
 
   /** Creates the membership. This is a step of its own, because a node knows its URLs only when it listens. */
-  createMembership(options: MembershipOptions): Membership {
-    const hasContactSince = (member: string, since: number): boolean => this.engine.hasContactSince(member, since)
-    this.#membership = new Membership({ ...options, hasContactSince })
+  createMembership({
+    isConnected = () => false,
+    ...options
+  }: Omit<MembershipOptions, 'otherTraffic'> & Partial<Pick<OtherTraffic, 'isConnected'>>): Membership {
+    const { peers } = this.engine
+    const otherTraffic: OtherTraffic = {
+      hasContactSince: (member, since) => peers.hasContactSince(member, since),
+      hasRoundTripSince: (member, since) => peers.hasRoundTripSince(member, since),
+      isMissingWrites: (member) => peers.isMissingWrites(member),
+      isConnected,
+    }
+    this.#membership = new Membership({ ...options, otherTraffic })
     return this.#membership
   }
 
@@ -152,6 +166,10 @@ export class NodeCore {
         return engine.crashed(effect.member, effect.since, moment)
       case 'unreached-by':
         return engine.unreachedBy(effect.member, moment)
+      case 'unreached':
+        return engine.unreached(moment)
+      case 'sought-dead':
+        return engine.soughtDead(moment)
       case 'drop-entries':
         return engine.dropEverything(moment)
     }
@@ -170,6 +188,10 @@ export class NodeCore {
         return membership.probeSilent(effect.member, now(), effect.isReported)
       case 'probe-refusing':
         return membership.probeRefusing(effect.member, now())
+      case 'misses-writes':
+        return membership.missesWrites(effect.member, now())
+      case 'seek-dead':
+        return membership.seekDead(now())
       case 'filled':
         return membership.enterRing(now())
       case 'prepare-ring':

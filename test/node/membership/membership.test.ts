@@ -363,6 +363,8 @@ function stableWith(peer: Member) {
   const tick = (isAnswered = true) => {
     clock.now += defaultSettings.tickIntervalMs
     const effects = membership.tick(clock.now)
+    if (isAnswered && clock.now % 400 === 0)
+      membership.receive(1, gossipFrom(peer, { heartbeat: clock.now }), clock.now)
     for (const { id, message } of isAnswered ? only(effects, 'exchange') : []) {
       const reply = gossipFrom(peer, { heartbeat: clock.now, digest: (message as Gossip).digest })
       membership.completeExchange(id, { type: 'reply', message: reply }, clock.now)

@@ -33,6 +33,8 @@ export interface GossipPeer {
   readonly gossip: PeerServer<PeerMessage, PeerMessage>
   readonly sockets: Set<Socket>
   readonly problems: RingholdError[]
+  /** The senders whose last connection has closed. The text of a connection's first request names its sender. */
+  readonly closedSenders: string[]
   /** Returns how many connections the server has accepted in total. */
   connections(): number
 }
@@ -46,6 +48,7 @@ export async function gossipPeer(t: Test, answer: Answer | undefined): Promise<G
   const server = createServer()
   const sockets = new Set<Socket>()
   const problems: RingholdError[] = []
+  const closedSenders: string[] = []
   let connections = 0
   server.on('connection', (socket) => {
     connections++
@@ -60,6 +63,7 @@ export async function gossipPeer(t: Test, answer: Answer | undefined): Promise<G
       answer === undefined ? new RingholdError('RINGHOLD_NOT_READY', { retryAfterMs: 1_000 }) : undefined,
     receive: (id, message) => answer?.(heard(message), (reply) => gossip.answer(id, reply)),
     onProblem: (problem) => problems.push(problem),
+    senders: { of: heard, onClosed: (sender) => closedSenders.push(sender) },
   })
   upgradeTo(server, [gossip.offer], 'b')
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -68,7 +72,16 @@ export async function gossipPeer(t: Test, answer: Answer | undefined): Promise<G
     for (const socket of sockets) socket.destroy()
   })
   const { port } = server.address() as AddressInfo
-  return { url: `http://127.0.0.1:${port}`, port, server, gossip, sockets, problems, connections: () => connections }
+  return {
+    url: `http://127.0.0.1:${port}`,
+    port,
+    server,
+    gossip,
+    sockets,
+    problems,
+    closedSenders,
+    connections: () => connections,
+  }
 }
 
 export interface Requester {

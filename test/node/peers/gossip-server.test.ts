@@ -122,3 +122,18 @@ test('a reply for a closed connection is dropped without an error', async (t) =>
   held[0]?.(say('late'))
   t.strictSame(peer.problems, [])
 })
+
+test('a sender counts as connected until its last connection has closed', async (t) => {
+  const peer = await gossipPeer(t, echo)
+  const connections = [
+    await connectRaw(t, peer.port, framed(say('a'))),
+    await connectRaw(t, peer.port, framed(say('a'))),
+  ]
+  await until(() => connections.every(({ said }) => said.length === 1), 'both requests are answered')
+  t.strictSame([peer.gossip.isConnected('a'), peer.gossip.isConnected('b')], [true, false])
+  for (const [at, { socket }] of connections.entries()) {
+    socket.destroy()
+    await until(() => peer.gossip.size === 1 - at, 'the connection is closed')
+    t.strictSame([peer.gossip.isConnected('a'), peer.closedSenders], at === 0 ? [true, []] : [false, ['a']])
+  }
+})

@@ -127,6 +127,10 @@ export class SmallNode {
   readiness: Readiness = 'yes'
   /** Whether membership reports that the node has heard no peer lately. */
   mayBeCutOff = false
+  /** Whether membership reports that a replica cannot be told of missed writes, and may answer hedged reads. */
+  hasUnawareReplica = false
+  /** How often the engine has asked to contact the dead members. */
+  deadSearches = 0
   incarnation = 1
   /** How far this node's wall clock is ahead of the correct time. */
   aheadMs = 0
@@ -165,6 +169,7 @@ export class SmallNode {
       random: () => 0.5,
       readiness: () => this.readiness,
       mayBeCutOffSince: () => this.mayBeCutOff,
+      mayAnswerUnawares: () => this.hasUnawareReplica,
       ...(memory && { memory }),
     }
     this.engine = new ReplicationEngine(settings === undefined ? options : { ...options, settings }, parts)
@@ -249,10 +254,19 @@ export class SmallNode {
       else if (effect.type === 'filled') this.isFilled = true
       else if (effect.type === 'prepare-ring') this.preparedWithout.push(effect.without)
       else if (effect.type === 'probe') this.probed.push(effect.member)
+      else if (effect.type === 'seek-dead') this.#seekDead()
       else if (effect.type === 'probe-refusing') this.#checkRefusal(effect.member)
       else if (effect.type === 'drain')
         this.#net.later(0, () => this.perform(this.engine.drained(!this.hasBacklog, this.moment)))
     }
+  }
+
+  /** Plays the search of the dead members, which refuse if they are down, and are silent otherwise. */
+  #seekDead(): void {
+    this.deadSearches++
+    const dead = [...this.#view.values()].filter(({ status }) => status === 'dead')
+    if (dead.every(({ name }) => this.#net.nodes.get(name)?.isDown !== false))
+      this.#net.later(0, () => this.perform(this.engine.soughtDead(this.moment)))
   }
 
   /** Plays the witnesses, which reach a member unless it is down. */

@@ -1,5 +1,5 @@
 /** Injects the faults of a simulation plan on schedule, and heals all of them when the fault phase ends. */
-import { areTogether } from './one-fault.ts'
+import { areTogether, looksLikeCrash, type NetworkFault } from './one-fault.ts'
 import type { Fault } from './plan.ts'
 import { streamOf } from './streams.ts'
 import type { World } from './world.ts'
@@ -80,18 +80,9 @@ export class Chaos {
         const side = fault.side.filter((node) => node !== fault.middle)
         return this.#split(side.map(nameOf), this.#rest([...side, fault.middle]), { ms: fault.ms, ways: 'both' })
       }
-      case 'outage': {
-        const isInside = (name: string) => areTogether(world.plan, name, nameOf(fault.node))
-        const ends = [...world.everStarted, ...world.clients.map(({ name }) => name)]
-        const outside = ends.filter((name) => !isInside(name))
-        const links = ends.filter(isInside).flatMap((a) => outside.flatMap((b) => [`${a}>${b}`, `${b}>${a}`]))
-        return this.#break(world.network.held, links, fault.ms)
-      }
-      case 'link': {
-        const [node, peer] = [nameOf(fault.node), nameOf(fault.peer)]
-        if (fault.rejects) return this.#break(world.network.rejected, [`${peer}>${node}`], fault.ms)
-        return this.#break(world.network.held, [`${peer}>${node}`, `${node}>${peer}`], fault.ms)
-      }
+      case 'outage':
+      case 'link':
+        return this.#break(fault)
       case 'flap':
         return this.#flap(fault.node, fault.times, fault.periodMs)
       case 'lose':
@@ -177,14 +168,35 @@ export class Chaos {
     })
   }
 
-  /** Adds links to one of the network's sets of broken links for a while. */
-  #break(broken: Set<string>, links: readonly string[], ms: number): void {
-    for (const link of links) broken.add(link)
-    this.#for(ms, () => {
-      for (const link of links) {
-        broken.delete(link)
-        this.#world.coordination.noteFault(...(link.split('>') as [string, string]))
+  /** Breaks the links of a machine, or one link, for a while. */
+  #break(fault: NetworkFault): void {
+    const world = this.#world
+    const { network, plan } = world
+    const { only, firewall } = fault
+    const node = nameOf(fault.node)
+    const ends = [...world.everStarted, ...(firewall ? [] : world.clients.map(({ name }) => name))]
+    const inside = fault.type === 'link' ? [node] : ends.filter((name) => areTogether(plan, name, node))
+    const outside = fault.type === 'link' ? [nameOf(fault.peer)] : ends.filter((name) => !inside.includes(name))
+    const links: [from: string, to: string][] = []
+    for (const a of inside) {
+      for (const b of outside) {
+        if (only !== 'incoming') links.push([a, b])
+        if (only !== 'outgoing') links.push([b, a])
       }
+    }
+    const broken = firewall === undefined ? network.held : firewall === 'drops' ? network.blocked : network.rejected
+    for (const [from, to] of links) {
+      broken.add(`${from}>${to}`)
+      const process = world.named(from)
+      if (firewall === 'rejects' && process) world.named(to)?.connectionsClosed(process)
+    }
+    if (looksLikeCrash(plan, fault)) world.beyondLimit('a firewall resets the connections of both directions')
+    this.#for(fault.ms, () => {
+      for (const [from, to] of links) {
+        broken.delete(`${from}>${to}`)
+        world.coordination.noteFault(from, to)
+      }
+      if (plan.hasReturningClient) world.counting.incrementAllAt(node)
     })
   }
 

@@ -160,7 +160,7 @@ export function joinScenarios(seed: number): Readonly<Record<string, JoinScenari
       reaches: ['lose while following', 'repeated fill'],
     },
     'the follower falls behind in every round': {
-      plan: join([], { settings: { ...smallPages, retainedBytesMax: retainedBytesFor(0) }, chaosMs: 6_000 }),
+      plan: join([], { settings: { ...smallPages, retainedBytesMax: retainedBytesFor(0) }, gapMs: 3, chaosMs: 6_000 }),
       reaches: ['repeated fill', 'key checked at readiness'],
       avoids: harm,
     },

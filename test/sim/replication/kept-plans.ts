@@ -30,7 +30,12 @@ export const emptyReplica = 'a replica restarts empty while its coordinator paus
 export const shortOutage = 'one of three machines loses its network for two seconds'
 export const outageOfTwo = 'one of two machines with two nodes each loses its network'
 export const brokenLink = 'the link between a coordinator and its replica breaks, and reads are hedged'
-export const rejectedLink = 'a firewall rejects the connections from one node to another'
+export const lostSends = 'the packets that one of three machines sends are lost for two seconds'
+export const rejectedPort = "a firewall briefly rejects the connections to one machine's peer port"
+export const blockedPort = "a firewall drops the connections to a replica's peer port, and reads are hedged"
+export const blockedConnections = "a firewall drops a coordinator's outgoing connections, and reads are hedged"
+export const brokenLinkOfTwo = 'the link between the two nodes of a fleet breaks, and reads are hedged'
+export const returningClient = 'a Redis client reaches an isolated node just as its network returns'
 
 const lines = readFileSync(new URL('kept-plans.jsonl', import.meta.url), 'utf8').trim()
 

@@ -67,7 +67,7 @@ export const knownLimits: Readonly<Record<string, KnownLimit>> = {
     {
       breach: /count-\d is \d+, but \d+ increments were acknowledged/,
       plan: {
-        seed: 8000397,
+        seed: 8000400,
         nodes: 3,
         seedsKnown: 3,
         copies: 1,

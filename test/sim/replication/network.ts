@@ -7,7 +7,8 @@
  *                            └─ dies while handling it: the request fails immediately
  *
  * A cut loses its messages. A held link delivers them late, as TCP does: each connection retransmits with a backoff of
- * its own, so the connections recover at different times.
+ * its own, so the connections recover at different times. If only the opposite direction is held, a request passes on a
+ * connection that is already open, but no new one can be opened.
  *
  * Each direction of each link has its own random stream.
  */
@@ -55,6 +56,10 @@ interface Link {
   readonly to: string
   readonly random: Random
   lastArrival: number
+  /** How many of the sender's unshared connections are open and have no request. */
+  idle: number
+  /** Since when the sender's shared connection has waited for a held reply. */
+  unansweredSince: number | undefined
   /** The held messages of the sender's shared connection, and of the receiver's. */
   readonly requests: Backlog
   readonly replies: Backlog
@@ -67,11 +72,16 @@ const firstRetransmitMs: Range = [200, 260]
 /** The backoff stops growing here, because a node or client replaces a connection that stays silent. */
 export const retransmitMsMax = 3_200
 
+/** A node closes a connection that has been silent for this long. */
+const silentMsMax = 6_000
+
 export class Network {
   /** The blocked links, keyed by `from>to`, with the number of faults that block each one. */
   readonly cuts = new Map<string, number>()
   /** The links that hold their messages back, as `from>to`. */
   readonly held = new Set<string>()
+  /** The links on which a firewall holds back the requests of `from`, but not its replies, as `from>to`. */
+  readonly blocked = new Set<string>()
   /** The links on which a firewall refuses the connections of `from`, as `from>to`. */
   readonly rejected = new Set<string>()
   loss = 0
@@ -107,7 +117,9 @@ export class Network {
       this.resets > 0 ||
       this.slow.has(a) ||
       this.slow.has(b) ||
-      [this.cuts, this.held, this.rejected].some((links) => links.has(`${a}>${b}`) || links.has(`${b}>${a}`))
+      [this.cuts, this.held, this.blocked, this.rejected].some(
+        (links) => links.has(`${a}>${b}`) || links.has(`${b}>${a}`),
+      )
     )
   }
 
@@ -120,7 +132,13 @@ export class Network {
     const there = this.#link(from.name, name)
     const back = this.#link(name, from.name)
     if (!this.#passes(from.name, name, there.random)) return
-    this.#send(there, sharesConnection ? there.requests : [], () => {
+    const isOpen = sharesConnection ? this.#isSharedOpen(there) : there.idle > 0
+    if (isOpen && !sharesConnection) there.idle--
+    const isStuck = (): boolean =>
+      this.isHeld(from.name, name) ||
+      (!isOpen && this.isHeld(name, from.name)) ||
+      (this.blocked.size > 0 && this.blocked.has(`${from.name}>${name}`))
+    this.#send(there, sharesConnection ? there.requests : [], isStuck, () => {
       if (to?.condition === 'silent') return
       const isRejected = this.rejected.size > 0 && this.rejected.has(`${from.name}>${name}`)
       if (to === undefined || to.condition === 'down' || isRejected) {
@@ -136,7 +154,11 @@ export class Network {
         if (!this.#passes(name, from.name, back.random)) return
         const isReset = this.resets > 0 && back.random() < this.resets
         const backlog = sharesConnection ? back.replies : []
-        this.#send(back, backlog, () => settled(isReset ? { type: 'failed' } : { type: 'reply', reply }))
+        const arrive = (): void => {
+          if (!sharesConnection) there.idle++
+          settled(isReset ? { type: 'failed' } : { type: 'reply', reply })
+        }
+        this.#send(back, backlog, () => this.isHeld(name, from.name), arrive)
         if (mayRepeat && this.#repeats(back)) this.#after(back, () => settled({ type: 'reply', reply }))
       })
     })
@@ -163,23 +185,28 @@ export class Network {
     }
     let link = links.get(to)
     if (link === undefined) {
-      link = { from, to, random: streamOf(this.#plan.seed, `${from}>${to}`), lastArrival: 0, requests: [], replies: [] }
+      const random = streamOf(this.#plan.seed, `${from}>${to}`)
+      link = { from, to, random, lastArrival: 0, idle: 0, unansweredSince: undefined, requests: [], replies: [] }
       links.set(to, link)
     }
     return link
   }
 
-  /** Sends a message on a connection, behind those that it has yet to retransmit. */
-  #send(link: Link, backlog: Backlog, run: () => void): void {
-    if (backlog.length === 0 && !this.isHeld(link.from, link.to)) this.#after(link, run)
-    else if (backlog.push(run) === 1) this.#retransmit(link, backlog, between(link.random, firstRetransmitMs))
+  #isSharedOpen(link: Link): boolean {
+    const { now } = this.#schedule
+    link.unansweredSince = this.isHeld(link.to, link.from) ? (link.unansweredSince ?? now) : undefined
+    return now - (link.unansweredSince ?? now) < silentMsMax
   }
 
-  #retransmit(link: Link, backlog: Backlog, afterMs: number): void {
-    this.#schedule.after(afterMs, () => {
-      if (this.isHeld(link.from, link.to)) this.#retransmit(link, backlog, Math.min(retransmitMsMax, 2 * afterMs))
-      else for (const run of backlog.splice(0)) this.#after(link, run)
-    })
+  /** Sends a message on a connection, behind those that it has yet to retransmit. */
+  #send(link: Link, backlog: Backlog, isStuck: () => boolean, run: () => void): void {
+    const retransmit = (afterMs: number): void =>
+      this.#schedule.after(afterMs, () => {
+        if (isStuck()) retransmit(Math.min(retransmitMsMax, 2 * afterMs))
+        else for (const each of backlog.splice(0)) this.#after(link, each)
+      })
+    if (backlog.length === 0 && !isStuck()) this.#after(link, run)
+    else if (backlog.push(run) === 1) retransmit(between(link.random, firstRetransmitMs))
   }
 
   #after(link: Link, run: () => void): void {

@@ -1,10 +1,10 @@
 /**
- * Plans with one network fault: a machine is cut off from all others, or one link between two nodes is broken. No client
- * is on the isolated side. The strict checks stay on through such a fault, until one of the limits in `limitOnReaching`
- * applies.
+ * Plans with one fault of a machine or a link: in one direction or both, for packets or for one side's connections,
+ * dropped or rejected. No client runs on the faulty machine. The strict checks stay on through such a fault, until one
+ * of the limits in `limitOnReaching` or `looksLikeCrash` applies.
  */
 import { isGone } from '@ringhold/sdk/internal/membership'
-import type { Fault, Plan } from './plan.ts'
+import type { Breakage, Fault, Plan } from './plan.ts'
 import type { SimNode } from './sim-node.ts'
 import { between, integerBetween, oneOf, type Random, type Range, streamOf } from './streams.ts'
 import type { World } from './world.ts'
@@ -23,6 +23,23 @@ const layouts: readonly (readonly number[])[] = [
   [1, 1, 2, 3],
   [1, 2, 3, 4, 5],
   [1, 1, 2, 2, 3],
+  [1, 1, 1, 2, 2, 2],
+  [1, 2, 3, 4, 5, 6, 7, 8],
+  [1, 1, 2, 2, 3, 3, 4, 4, 5, 5, 6, 6],
+  [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12],
+]
+
+const breakages: readonly Breakage[] = [
+  {},
+  {},
+  { only: 'incoming' },
+  { only: 'outgoing' },
+  { firewall: 'drops' },
+  { firewall: 'drops', only: 'incoming' },
+  { firewall: 'drops', only: 'outgoing' },
+  { firewall: 'rejects' },
+  { firewall: 'rejects', only: 'incoming' },
+  { firewall: 'rejects', only: 'outgoing' },
 ]
 
 /** Returns the plan's fault if it is a single network fault. */
@@ -41,7 +58,7 @@ export function areTogether(plan: Plan, a: string, b: string): boolean {
   return a === b || (zoneOf(plan, a) !== '' && zoneOf(plan, a) === zoneOf(plan, b))
 }
 
-/** Returns whether a node is on the machine that a plan's only fault cuts off. */
+/** Returns whether a node is on the machine of a plan's only fault. */
 export function isIsolated(plan: Plan, { name }: SimNode): boolean {
   const fault = networkFaultOf(plan)
   return fault?.type === 'outage' && areTogether(plan, name, `node-${fault.node}`)
@@ -59,10 +76,24 @@ export function limitOnReaching({ plan, running }: World, fault: NetworkFault, n
   return isHarmless ? undefined : `${node.name} has declared ${dead[0]?.name} dead ("What falls short", 1)`
 }
 
-/** Returns whether no third node can tell a replica that it is missing writes ("Hedged reads" in the guarantees). */
-export function allowsStaleHedges(plan: Plan): boolean {
+/** Returns whether a node has declared all nodes on other machines dead. */
+export function hasLostOtherMachines({ plan, running }: World, node: SimNode): boolean {
+  return running.every(({ name }) => areTogether(plan, name, node.name) || node.member(name)?.status === 'dead')
+}
+
+/** Returns whether a firewall resets all connections of a node in both directions ("What falls short", 1). */
+export function looksLikeCrash({ nodes }: Plan, { type, firewall, only }: NetworkFault): boolean {
+  return firewall === 'rejects' && only === undefined && (type === 'outage' || nodes === 2)
+}
+
+/**
+ * Returns for how long a replica may answer hedged reads after a write was acknowledged without it ("Hedged reads" in
+ * the guarantees), or undefined if the plan has several faults. Where no third node can tell it, it must have stopped.
+ */
+export function hedgedLagMsOf(plan: Plan): number | undefined {
   const fault = networkFaultOf(plan)
-  return fault !== undefined && (fault.type === 'outage' ? machinesOf(plan) : plan.nodes) < 3
+  if (fault === undefined) return undefined
+  return (fault.type === 'outage' ? machinesOf(plan) : plan.nodes) < 3 ? 0 : 1_000
 }
 
 function machinesOf({ machines, nodes }: Plan): number {
@@ -83,7 +114,7 @@ export function oneFaultPlanOf(seed: number): Plan {
     copies: oneOf(random, [2, 2, 2, 3]),
     keys: oneOf(random, [20, 40]),
     clients: 3,
-    gapMs: oneOf(random, [6, 10]),
+    gapMs: oneOf(random, [6, 10, 10, 100]),
     latencyMs: oneOf<Range>(random, [
       [0.2, 1],
       [0.5, 3],
@@ -99,6 +130,7 @@ export function oneFaultPlanOf(seed: number): Plan {
     ...(random() < 0.1 && { hasOneAddress: true }),
     ...(random() < 0.9 && { hedgeAfterMs: oneOf(random, [1, 50, 50]) }),
     ...(random() < 0.3 && { hasPlainCaller: true }),
+    ...(fault.type === 'outage' && random() < 0.5 && { hasReturningClient: true }),
     chaosMs: fault.at + fault.ms + 4_000,
     faults: [fault],
   }
@@ -115,8 +147,8 @@ function networkFault(random: Random, nodes: number): NetworkFault {
     [3_500, 12_000],
   ])
   const ms = Math.round(between(random, range))
-  if (random() < 0.65) return { type: 'outage', at, node, ms }
+  const breakage = oneOf(random, breakages)
+  if (random() < 0.7) return { type: 'outage', at, node, ms, ...breakage }
   const peer = 1 + ((node - 1 + integerBetween(random, [1, nodes - 1])) % nodes)
-  // Without a third node, a refused connection cannot be told from a crash ("What falls short", 1).
-  return { type: 'link', at, node, peer, ms, ...(nodes > 2 && random() < 0.4 && { rejects: true }) }
+  return { type: 'link', at, node, peer, ms, ...breakage }
 }

@@ -21,6 +21,17 @@ export interface Trigger {
   readonly afterMs: number
 }
 
+/** What a fault of a machine or a link breaks. By default, it loses the packets of both directions. */
+export interface Breakage {
+  /** The only direction that is broken, as the fault's `node` sees it. */
+  readonly only?: 'incoming' | 'outgoing'
+  /**
+   * What a firewall does to the connections between nodes, whose direction is that in which they were opened. Without
+   * it, packets are lost instead, including those of clients.
+   */
+  readonly firewall?: 'drops' | 'rejects'
+}
+
 /**
  * A fault to inject. `at` is its start time within the fault phase, and `ms` is its duration. Nodes are numbered from
  * 1.
@@ -41,19 +52,10 @@ export type Fault = { readonly at: number; readonly when?: Trigger } & (
   | { readonly type: 'split'; readonly side: readonly number[]; readonly ways: 'one' | 'both'; readonly ms: number }
   /** A partial partition: only the node `middle` can reach both groups. */
   | { readonly type: 'bridge'; readonly middle: number; readonly side: readonly number[]; readonly ms: number }
-  /** The node's machine loses its network. Its loopback keeps working, and the other messages arrive late. */
-  | { readonly type: 'outage'; readonly node: number; readonly ms: number }
-  /**
-   * The link between two nodes breaks, and their messages arrive late. With `rejects`, a firewall refuses the
-   * connections from `peer` to `node` instead.
-   */
-  | {
-      readonly type: 'link'
-      readonly node: number
-      readonly peer: number
-      readonly rejects?: true
-      readonly ms: number
-    }
+  /** A fault between the node's machine and all others. Its loopback keeps working. */
+  | ({ readonly type: 'outage'; readonly node: number; readonly ms: number } & Breakage)
+  /** A fault between two nodes. */
+  | ({ readonly type: 'link'; readonly node: number; readonly peer: number; readonly ms: number } & Breakage)
   | { readonly type: 'flap'; readonly node: number; readonly times: number; readonly periodMs: number }
   | { readonly type: 'lose'; readonly share: number; readonly ms: number }
   | { readonly type: 'slow'; readonly node: number; readonly latencyMs: Range; readonly ms: number }
@@ -139,6 +141,8 @@ export interface Plan {
   readonly sizes?: readonly NodeSize[]
   /** Whether nodes refuse to be followed, so that a joining node gives up its fill and enters the ring unfilled. */
   readonly stallsFills?: boolean
+  /** Whether a client increments all counters at the node of the plan's only fault, just as that fault ends. */
+  readonly hasReturningClient?: boolean
   readonly chaosMs: number
   readonly faults: readonly Fault[]
 }

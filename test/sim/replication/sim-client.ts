@@ -83,6 +83,28 @@ export class SimClient implements End {
 
   /** `mayHedge` allows a read to be answered by a replica, which `end` is then told. */
   call(key: string, command: ByteCommand, end: Call['end'], mayHedge = false): void {
+    const call = this.#begin(key, command, end)
+    const { plan, clients } = this.#world
+    const { hedgeAfterMs } = plan
+    const isHedged = mayHedge && hedgeAfterMs !== undefined && command.type === 'get'
+    // Nodes hedge the reads of Redis clients, so a read that must not be hedged is sent as by the SDK.
+    if (this === clients.at(-1) && plan.hasRedisClient && (mayHedge || command.type !== 'get')) this.#sendRedis(call)
+    // The last client sends its reads through any node, so that nodes hedge too.
+    else if (this === clients.at(-1) && (plan.hasPlainCaller || isHedged)) this.#sendPlain(call)
+    else {
+      this.#step(call)
+      if (isHedged && !this.#hasOneAddress) this.#world.schedule.after(hedgeAfterMs, () => this.#hedge(call))
+    }
+  }
+
+  /** Sends a command as a Redis client that has stayed connected to this node. */
+  callAt(node: SimNode, key: string, command: ByteCommand, end: Call['end']): void {
+    const call = this.#begin(key, command, end)
+    const options = { world: this.#world, node, command, isMulti: false }
+    this.#sendOnce(call, node, (caller, reply) => new RedisCall({ ...options, caller, reply }).start())
+  }
+
+  #begin(key: string, command: ByteCommand, end: Call['end']): Call {
     const until = this.#world.now + callTimeoutMs
     const call: Call = {
       key,
@@ -98,17 +120,7 @@ export class SimClient implements End {
       isOver: false,
     }
     this.#world.schedule.at(until, () => this.#fail(call))
-    const { plan, clients } = this.#world
-    const { hedgeAfterMs } = plan
-    const isHedged = mayHedge && hedgeAfterMs !== undefined && command.type === 'get'
-    // Nodes hedge the reads of Redis clients, so a read that must not be hedged is sent as by the SDK.
-    if (this === clients.at(-1) && plan.hasRedisClient && (mayHedge || command.type !== 'get')) this.#sendRedis(call)
-    // The last client sends its reads through any node, so that nodes hedge too.
-    else if (this === clients.at(-1) && (plan.hasPlainCaller || isHedged)) this.#sendPlain(call)
-    else {
-      this.#step(call)
-      if (isHedged && !this.#hasOneAddress) this.#world.schedule.after(hedgeAfterMs, () => this.#hedge(call))
-    }
+    return call
   }
 
   get #hasOneAddress(): boolean {
@@ -248,7 +260,7 @@ export class SimClient implements End {
     let isOpen = true
     if (world.plan.hedgeAfterMs !== undefined) {
       // A running node answers the SDK's pings, even while a command is waiting.
-      const isCutOff = (name: string) => world.network.isHeld(this.name, name)
+      const isCutOff = (name: string) => world.network.isHeld(this.name, name) || world.network.isHeld(name, this.name)
       const isSilent = () => isOpen && !call.isOver && (to?.condition !== 'up' || isCutOff(node))
       world.schedule.after(reportSilentMs, () => {
         const replica = ring.owners(ring.token(call.key)).find((owner) => owner !== node)
@@ -299,7 +311,7 @@ export class SimClient implements End {
 
   #arrived(call: Call, node: SimNode | undefined): void {
     this.#world.oracle.arrived(call.command)
-    if (node !== undefined && !call.isOver) this.#world.reached(node)
+    if (node !== undefined) this.#world.commandArrived(node, !call.isOver)
   }
 
   #failed(call: Call, ring: Ring, failure: Failure) {

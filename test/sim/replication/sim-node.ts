@@ -112,6 +112,8 @@ export class SimNode implements Server {
   readonly #waiting: (() => void)[] = []
   readonly #gossipAnswers = new Map<number, (message: PeerMessage) => void>()
   readonly #answers = new Map<number, { commands: NodeCommand[]; reply: (answered: Replied) => void }>()
+  /** The instance IDs of the processes that have a gossip connection to this one. */
+  readonly #connections = new Set<string>()
   readonly #effects: ReplicationEffect[] = []
   readonly #memory = new PoisoningMemory()
   /** The number of clients' commands that the engine has yet to complete. */
@@ -214,6 +216,7 @@ export class SimNode implements Server {
       seeds,
       joinTimeoutMs: isFirst ? 0 : (deployment.joinTimeoutMs ?? 60_000),
       settings: membershipSettings(plan),
+      isConnected: (instance) => this.#connections.has(instance),
       random,
     })
   }
@@ -511,6 +514,13 @@ export class SimNode implements Server {
     this.#input(() => this.#perform(this.engine.reportSilent(member, this.#moment)))
   }
 
+  /** Handles the close of a process's connections to this node. */
+  connectionsClosed({ instance }: SimNode): void {
+    this.#input(() => {
+      if (this.#connections.delete(instance)) this.#gossip(this.membership.connectionsClosed(instance, this.localNow))
+    })
+  }
+
   disconnected(url: string): void {
     this.#input(() => this.#gossip(this.membership.disconnected(url, this.localNow)))
   }
@@ -607,7 +617,11 @@ export class SimNode implements Server {
     world.network.exchange<PeerMessage>({
       from: this,
       to: target,
-      serve: (reply) => target?.gossip(message, reply),
+      serve: (reply) => {
+        if (target === undefined) return
+        if (this.condition !== 'down') target.#connections.add(this.instance)
+        target.gossip(message, reply)
+      },
       settled: (sent) => settle(sent.type === 'reply' ? { type: 'reply', message: sent.reply } : sent),
     })
   }
@@ -620,6 +634,7 @@ export class SimNode implements Server {
 
   #toReplication(effect: EffectOnReplication): void {
     if (effect.type === 'unresponsive') this.#world.count('unresponsive')
+    if (effect.type === 'view') this.#world.viewIsChanging(this)
     this.isDroppingAll = effect.type === 'drop-entries'
     if (this.isDroppingAll) this.#world.deleting.rejoinedEmpty()
     this.#perform(this.core.toReplication(effect, this.#moment))

@@ -21,7 +21,14 @@ import { Joins } from './joins.ts'
 import { cacheName, keysOf, type SimKey } from './keys.ts'
 import { LocalClock } from './local-clock.ts'
 import { Network, retransmitMsMax } from './network.ts'
-import { isIsolated, limitOnReaching, type NetworkFault, networkFaultOf } from './one-fault.ts'
+import {
+  hasLostOtherMachines,
+  hedgedLagMsOf,
+  isIsolated,
+  limitOnReaching,
+  type NetworkFault,
+  networkFaultOf,
+} from './one-fault.ts'
 import { Oracle } from './oracle.ts'
 import { Overlaps } from './overlaps.ts'
 import type { Plan } from './plan.ts'
@@ -38,8 +45,8 @@ const gossipKept = 100
 /** How often the simulator checks that a node's command queue is within its limit: once per this many node events. */
 const eventsPerStatusCheck = 2_000
 const waitingMax = 4_096
-/** How long a replica may answer hedged reads after it has missed a write because of a broken link. */
-const hedgedLagMs = 1_000
+/** After this long without a command, an isolated node contacts its peers before it serves. */
+const commandSilenceMs = 2_100
 
 /**
  * Returns true if a gossiped member record wrongly reports a running node as suspect, dead or departed. The record may
@@ -83,6 +90,7 @@ export class World {
   isChaos = false
   readonly #keepsLines: boolean
   readonly #overlaps: Overlaps
+  readonly #closes: Random
   readonly #byName = new Map<string, SimNode>()
   readonly #runs = new Map<string, number>()
   readonly #clocks = new Map<string, LocalClock>()
@@ -93,6 +101,10 @@ export class World {
    * The belief may be wrong. The set is updated whenever the process's membership view changes.
    */
   readonly #present = new Map<SimNode, ReadonlySet<string>>()
+  /** When each node last got a client's command. */
+  readonly #commandAt = new Map<SimNode, number>()
+  /** The isolated nodes that have got their first command after a silence when their network had returned. */
+  readonly #returned = new Set<SimNode>()
   #hash = 0x811c9dc5
   #nodeEvents = 0
 
@@ -100,6 +112,7 @@ export class World {
     this.plan = plan
     this.networkFault = networkFaultOf(plan)
     this.#keepsLines = keepsLines
+    this.#closes = streamOf(plan.seed, 'closes')
     this.keys = keysOf(plan.keys)
     this.network = new Network(this.schedule, plan)
     const now = () => this.now
@@ -116,8 +129,7 @@ export class World {
         // A node that has declared its peers dead coordinates their ring tokens, which only its clients could notice.
         return other && [node, other].every((each) => this.#limitOnReaching(each) === undefined) ? other : undefined
       },
-      // Only a third node can tell a replica that it is missing writes ("Hedged reads" in the guarantees).
-      hedgedLagMs: this.networkFault?.type === 'link' && plan.nodes > 2 ? hedgedLagMs : undefined,
+      hedgedLagMs: hedgedLagMsOf(plan),
       isIsolated: (node) => isIsolated(plan, node),
       isReplaced: (node, token) =>
         this.running.some(
@@ -263,6 +275,8 @@ export class World {
     for (const other of this.running) {
       if (other.name === node.name || this.network.cuts.has(`${node.name}>${other.name}`)) continue
       this.schedule.after(1, () => other.disconnected(node.url))
+      // A refused connection can be handled before the close of the others.
+      this.schedule.after(between(this.#closes, this.plan.latencyMs) * 2, () => other.connectionsClosed(node))
     }
   }
 
@@ -295,17 +309,38 @@ export class World {
     this.#wrong.set(node, wrong)
     this.#present.set(node, present)
     for (const name of new Set([...(before ?? []), ...wrong])) this.coordination.noteFault(node.name, name)
-    // The commands of clients are waiting at every node that they can reach.
-    if (!isIsolated(this.plan, node)) this.reached(node)
     if (wrong.size > 0) this.#doubted(`${node.name} wrongly suspects ${[...wrong].join(', ')} or considers them gone`)
   }
 
-  /** Called when a command reaches a node while its client is waiting. */
-  reached(node: SimNode): void {
-    const limit = this.#limitOnReaching(node)
-    if (limit === undefined) return
+  /** Called before a node acts on a new view. The commands of clients are waiting at every node that they can reach. */
+  viewIsChanging(node: SimNode): void {
+    if (!this.network.isHeld('client-1', node.name) && !this.#isAfterSilence(node)) this.#reached(node)
+  }
+
+  /** Called when a client's command reaches a node. */
+  commandArrived(node: SimNode, isAwaited: boolean): void {
+    if (this.#isAfterSilence(node) && this.network.held.size === 0 && hasLostOtherMachines(this, node)) {
+      this.#returned.add(node)
+      this.count('command at a returning node')
+    }
+    this.#commandAt.set(node, this.now)
+    if (isAwaited) this.#reached(node)
+  }
+
+  /** Ends the strict checks, because the plan's only fault has met a limit of the guarantees. */
+  beyondLimit(limit: string): void {
+    if (this.networkFault === undefined) return
     this.oracle.areLinksIntact = false
     this.#notStrict(limit)
+  }
+
+  #isAfterSilence(node: SimNode): boolean {
+    return isIsolated(this.plan, node) && this.now - (this.#commandAt.get(node) ?? 0) >= commandSilenceMs
+  }
+
+  #reached(node: SimNode): void {
+    const limit = this.#returned.has(node) ? undefined : this.#limitOnReaching(node)
+    if (limit !== undefined) this.beyondLimit(limit)
   }
 
   asked(node: SimNode, to: string, request: PeerRequest): void {
@@ -355,7 +390,8 @@ export class World {
   faultsChanged(): void {
     const { network } = this
     const isCut = [...network.cuts.keys()].some((pair) => !pair.includes('client'))
-    const isOneOfSeveral = this.networkFault === undefined && network.held.size + network.rejected.size > 0
+    const isOneOfSeveral =
+      this.networkFault === undefined && network.held.size + network.blocked.size + network.rejected.size > 0
     if (isCut || isOneOfSeveral || network.loss > 0 || network.resets > 0 || network.slow.size > 0) {
       this.oracle.areLinksIntact = false
       this.#notStrict('links are broken')

@@ -30,7 +30,7 @@ export const storedPlans: Readonly<Record<string, StoredPlan>> = {
   [lostMessages]: {
     plan: {
       ...fleet,
-      seed: 2,
+      seed: 5,
       rounds: [
         [1, 2, 3].map((node) => ({ type: 'cut-replies', at: 0, client: 1, node, ms: 3_000 })),
         [1, 2, 3].map((client) => ({ type: 'cut-client', at: 0, client, node: 1, ms: 5_000 })),

@@ -5,6 +5,7 @@
  */
 import type { AwakeClock, Member } from '@ringhold/sdk/internal/membership'
 import { BroadcastQueue } from './broadcast-queue.ts'
+import { Contacts, type OtherTraffic } from './contacts.ts'
 import type { MembershipEffect } from './effect.ts'
 import { type ExchangeOutcome, Exchanges } from './exchanges.ts'
 import { FalseDeathNotices } from './false-deaths.ts'
@@ -36,6 +37,7 @@ export interface MembershipCoreOptions {
   readonly settings: MembershipSettings
   readonly version?: string | undefined
   readonly startedAtWallMs?: number
+  readonly otherTraffic?: Partial<OtherTraffic> | undefined
   readonly random: () => number
 }
 
@@ -45,6 +47,7 @@ export class MembershipCore {
   readonly version: string | undefined
   readonly random: () => number
   readonly memberList: MemberList
+  readonly contacts: Contacts
   readonly lifecycle: Lifecycle
   readonly writeOffs: WriteOffs
   readonly heartbeats: Heartbeats
@@ -74,12 +77,13 @@ export class MembershipCore {
   /** The current time in milliseconds. This clock does not advance while the process is paused (see `AwakeClock`). */
   awake = 0
 
-  constructor({ self, fleet, settings, version, startedAtWallMs = 0, random }: MembershipCoreOptions) {
+  constructor({ self, fleet, settings, version, startedAtWallMs = 0, otherTraffic, random }: MembershipCoreOptions) {
     this.settings = settings
     this.fleet = fleet
     this.version = version
     this.random = random
     this.memberList = new MemberList({ self, membersMax: settings.membersMax, rememberMs: settings.rememberMs })
+    this.contacts = new Contacts(this.memberList, otherTraffic)
     this.lifecycle = new Lifecycle(this, startedAtWallMs)
     this.writeOffs = new WriteOffs(this.memberList)
     this.heartbeats = new Heartbeats(settings.gossipIntervalMs)

@@ -10,6 +10,11 @@
  *      two nodes, or two zones of which the    the node is never cut off, because no replica can find a witness of its
  *      node has one to itself                  silence. Otherwise the fault of one side would stop the other one too.
  *      any other                               all
+ *
+ * A peer is heard only through a round trip, because a node whose packets are lost on their way out still gets
+ * requests. A round trip is a reply or an echo (echoes.ts). The reply to a request that the peer may have held, such as
+ * an indirect probe or a wait for a lease, does not count. A peer of version 0.12 sends no echoes, so any of its
+ * messages counts.
  */
 import type { Member } from '@ringhold/sdk/internal/membership'
 import type { MembershipCore } from './core.ts'
@@ -17,13 +22,11 @@ import { shuffle } from './peer-order.ts'
 import { cutOffAfterMs } from './settings.ts'
 
 /** After this share of `cutOffAfterMs`, the node contacts a few peers, because gossip may have chosen none that count. */
-const contactShare = 5 / 8
+export const contactShare = 5 / 8
 /** After this share of `cutOffAfterMs`, each tick also looks for the messages of replication. */
 const otherTrafficShare = 1 / 4
 
 export interface CutOffEvents {
-  /** Returns whether a message of another protocol has arrived from a member after the given time. */
-  readonly hasContactSince: (member: string, since: number) => boolean
   /** Gossips with a member, unless a request to it is in flight. */
   readonly contact: (member: string) => void
 }
@@ -49,6 +52,19 @@ export class CutOffDetector {
     this.#events = events
   }
 
+  /** For how long no peer has been heard. It is infinite once the node is cut off, and 0 if it never can be. */
+  get unheardMs(): number {
+    return this.#counted !== 'none' && this.#heard === undefined
+      ? Number.POSITIVE_INFINITY
+      : this.#silentMs(this.#core.awake)
+  }
+
+  /** Returns whether a round trip with a peer keeps this node from being cut off. */
+  counts({ instance, zone }: Member): boolean {
+    const { self } = this.#core
+    return this.#counted === 'other-zones' ? zone !== self.zone : instance !== self.instance
+  }
+
   /** Returns whether a tick at this awake time can be skipped. */
   isQuiet(awake: number): boolean {
     return this.#silentMs(awake) < contactShare * cutOffAfterMs(this.#core.settings)
@@ -65,9 +81,12 @@ export class CutOffDetector {
     if (this.#core.self.status === 'left') this.#counted = 'none'
   }
 
-  /** Handles a message of the membership protocol. A silence that it ends may have become too long since the last tick. */
-  received(from: Member): void {
-    if (!this.#counts(from)) return
+  /**
+   * Handles a round trip of the membership protocol. A silence that it ends may have become too long since the last
+   * tick.
+   */
+  heard(from: Member): void {
+    if (!this.counts(from)) return
     this.#check()
     this.#hear({ now: this.#core.now, awake: this.#core.awake })
   }
@@ -85,23 +104,22 @@ export class CutOffDetector {
     if (mayLook && ticked.awake > (this.#heard?.awake ?? 0) && this.#hasOtherTraffic(ticked.now)) this.#hear(ticked)
     if (this.#hasContacted || this.isQuiet(awake)) return
     this.#hasContacted = true
-    for (const peer of peersAcrossZones(core, settings.fanout)) if (this.#counts(peer)) this.#events.contact(peer.name)
+    for (const peer of peersAcrossZones(core, settings.fanout)) if (this.counts(peer)) this.#events.contact(peer.name)
   }
 
   #silentMs(awake: number): number {
     return this.#counted === 'none' || this.#heard === undefined ? 0 : awake - this.#heard.awake
   }
 
-  #counts({ instance, zone }: Member): boolean {
-    const { self } = this.#core
-    return this.#counted === 'other-zones' ? zone !== self.zone : instance !== self.instance
-  }
-
   #hasOtherTraffic(since: number): boolean {
-    const { memberList } = this.#core
+    const { memberList, contacts } = this.#core
     for (const name of memberList.live) {
       const peer = memberList.livePeer(name)
-      if (peer && this.#counts(peer) && this.#events.hasContactSince(name, since)) return true
+      if (peer === undefined || !this.counts(peer)) continue
+      const isHeardSince = contacts.lacksEchoes(name)
+        ? contacts.other.hasContactSince
+        : contacts.other.hasRoundTripSince
+      if (isHeardSince(name, since)) return true
     }
     return false
   }

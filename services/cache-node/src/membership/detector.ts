@@ -65,6 +65,11 @@ export class Detector {
     this.#startProbeRound(name)
   }
 
+  /** Starts a new probe round for a member that has refused connections, now that its own have closed. */
+  probeAgain(member: Member): void {
+    if (this.#probeRounds.delete(member.name) || this.#mayStartRound) this.#beginRound(member)
+  }
+
   /** Stops probing a member that has shown a sign of life, unless that sign comes from an older incarnation. */
   alive(name: string, incarnation: number): void {
     const round = this.#probeRounds.get(name)
@@ -170,12 +175,19 @@ export class Detector {
   }
 
   #startProbeRound(name: string, cause?: ProbeFailure): void {
-    const { memberList, self, settings, suspicions } = this.#core
+    const { memberList, self, suspicions } = this.#core
     const member = memberList.livePeer(name)
-    if (!member || this.#probeRounds.has(name) || this.#probeRounds.size >= settings.probeRoundsMax) return
-    if (suspicions.get(name)?.accusers.includes(self.name) || !this.#events.maySuspect()) return
-    const round = new ProbeRound(member, settings.missesMin)
-    this.#probeRounds.set(name, round)
+    if (!member || this.#probeRounds.has(name) || suspicions.get(name)?.accusers.includes(self.name)) return
+    if (this.#mayStartRound) this.#beginRound(member, cause)
+  }
+
+  get #mayStartRound(): boolean {
+    return this.#probeRounds.size < this.#core.settings.probeRoundsMax && this.#events.maySuspect()
+  }
+
+  #beginRound(member: Member, cause?: ProbeFailure): void {
+    const round = new ProbeRound(member, this.#core.settings.missesMin)
+    this.#probeRounds.set(member.name, round)
     this.#runStep(round, round.begin(cause))
   }
 
@@ -197,13 +209,22 @@ export class Detector {
         this.#probe(round, member)
         break
       case 'suspect':
-        this.#end(round)
-        this.#suspect(member)
-        break
       case 'dead':
         this.#end(round)
-        this.#declareDead(member, 'its address refuses connections')
+        this.#conclude(round, member, step)
     }
+  }
+
+  /**
+   * Applies a round's result. A member that refuses connections while one of its own is open may be running behind a
+   * firewall. Refusals end a round at once, so its heartbeat gets the time to advance that silent probes would give it.
+   */
+  #conclude(round: ProbeRound, member: Member, result: 'suspect' | 'dead'): void {
+    const { contacts, heartbeats, awake, deadlineMs } = this.#core
+    const mayBeRunning = round.hasRefusal && (!contacts.refused(member) || round.seemsRunning)
+    const isStale = awake - (heartbeats.progressedAt(member.name) ?? 0) >= deadlineMs
+    if (result === 'dead' && !mayBeRunning) this.#declareDead(member, 'its address refuses connections')
+    else if (!mayBeRunning || isStale || member.status === 'suspect') this.#suspect(member)
   }
 
   #probe(round: ProbeRound, member: Member): void {
@@ -233,20 +254,22 @@ export class Detector {
         this.#core.send(to, message, (outcome) => {
           if (isCounted) return
           isCounted = true
-          this.#runStep(round, round.indirectResult(this.#indirectProbeFailure(outcome, name)))
+          this.#runStep(round, round.indirectResult(this.#indirectProbeFailure(outcome, round)))
         })
       if (sent) round.expectIndirect(1)
     }
   }
 
-  #indirectProbeFailure(outcome: ExchangeOutcome, name: string): ProbeFailure | undefined {
+  #indirectProbeFailure(outcome: ExchangeOutcome, round: ProbeRound): ProbeFailure | undefined {
+    const { name } = round
     if (outcome.type !== 'reply' || outcome.message.type !== 'probed') {
       // The node that was asked to relay the probe did not reply either. The fault may be local, so lengthen this
       // node's timeouts.
       this.#core.health.degrade()
       return undefined
     }
-    const { outcome: found } = outcome.message
+    const { outcome: found, seemsRunning = false } = outcome.message
+    round.seemsRunning ||= seemsRunning
     if (found === 'reply') {
       const { target } = outcome.message
       this.#core.log('debug', 'a member replied to an indirect probe but not to a direct one', {

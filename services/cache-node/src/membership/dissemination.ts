@@ -41,6 +41,11 @@ export class Disseminator {
     return this.#roundAt
   }
 
+  /** Returns whether a gossip request to a member is in flight. */
+  isBusy(name: string): boolean {
+    return this.#busy.has(name)
+  }
+
   /** Marks that an update must be broadcast without waiting for the next gossip round. */
   markUrgent(): void {
     this.#hasUrgent = true

@@ -38,6 +38,10 @@ export type MembershipEffect =
   | { readonly type: 'crashed'; readonly member: string; readonly since: number }
   /** A member gets no reply from this node, so this node may be missing its writes. */
   | { readonly type: 'unreached-by'; readonly member: string }
+  /** No request from another machine has arrived for so long that this node may be missing any peer's writes. */
+  | { readonly type: 'unreached' }
+  /** The dead members that `seekDead()` has contacted have all answered or refused. */
+  | { readonly type: 'sought-dead' }
   /** This node has heard no peer for so long that its replicas may take over its ring tokens. See cut-off.ts. */
   | { readonly type: 'cut-off' }
   /** The process resumed after a pause of the given length. Other nodes may have taken over its ring tokens. */

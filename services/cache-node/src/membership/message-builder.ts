@@ -23,6 +23,8 @@ import { retransmitLimit } from './settings.ts'
 /** The bytes of each gossip message that are reserved for heartbeats, so that member updates cannot crowd them out. */
 const heartbeatBytesMin = 2_048
 
+type OptionalFields = Pick<Gossip, 'rival' | 'to' | 'askedBy' | 'echoInMs' | 'missingWrites'>
+
 export interface Page {
   readonly message: Gossip
   /** The member name after which the next page starts, or undefined if this is the last page. */
@@ -82,8 +84,9 @@ export class MessageBuilder {
    * Builds a regular gossip message for the member `to`. The records of the members in `lead` go before all queued
    * broadcasts.
    */
-  gossip(to: string, lead: Iterable<string> = [], extra?: Pick<Gossip, 'rival' | 'to' | 'askedBy'>): Gossip {
-    const { broadcasts, settings, liveCount, self } = this.#core
+  gossip(to: string, lead: Iterable<string> = [], fields?: OptionalFields): Gossip {
+    const { broadcasts, settings, liveCount, self, contacts } = this.#core
+    const extra = contacts.other.isMissingWrites(to) ? { askedBy: self.name, ...fields } : fields
     const draft = new MessageDraft(this.#emptyBytes() + (extra ? jsonBytes(extra) : 0))
     this.#addFalseDeathNotice(draft, to)
     const added = new Set([self.name])

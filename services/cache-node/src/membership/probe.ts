@@ -9,7 +9,7 @@
  *                                  └───── any reply or a higher heartbeat ends the round ───┘
  *
  * The result is 'suspect', or immediately 'dead' if the member's address refuses connections from both this node and
- * another one.
+ * another one. A member that still has a connection to one of the probing nodes can only become a suspect.
  */
 import type { Member } from '@ringhold/sdk/internal/membership'
 import type { MembershipCore } from './core.ts'
@@ -24,6 +24,8 @@ export type ProbeStep = 'wait' | 'probe' | 'probe-indirectly' | 'suspect' | 'dea
 export class ProbeRound {
   readonly name: string
   readonly incarnation: number
+  /** Whether a relaying node has reported that the member seems to be running. */
+  seemsRunning = false
   readonly #missesMin: number
   #misses = 0
   #refusals = 0
@@ -35,6 +37,10 @@ export class ProbeRound {
     this.name = member.name
     this.incarnation = member.incarnation
     this.#missesMin = missesMin
+  }
+
+  get hasRefusal(): boolean {
+    return this.#refusals > 0
   }
 
   /** Starts the round with a direct probe. If a failed request triggered the round, it counts as the first failure. */
@@ -124,13 +130,19 @@ export class IndirectProber {
       this.#answer(requestId, { outcome: 'unknown' })
       return
     }
+    const { contacts, now: since } = this.#core
     let answered = false
     const done = (outcome: ExchangeOutcome): void => {
       if (answered) return
       answered = true
       if (seniority && outcome.type === 'reply') this.#undelivered.delete(outcome.message.from.instance)
       this.#inFlight--
-      this.#answer(requestId, indirectResultOf(outcome, this.#core.self, target))
+      const result = indirectResultOf(outcome, this.#core.self, target)
+      const seemsRunning =
+        result.outcome === 'refused'
+          ? !contacts.refused(member)
+          : result.outcome === 'silent' && contacts.hasMessageSince(member.name, since)
+      this.#answer(requestId, seemsRunning ? { ...result, seemsRunning } : result)
     }
     this.#inFlight++
     const ownDeadlineMs = Math.min(deadlineMsMax, deadlineMs * shareOfDeadline)
@@ -176,7 +188,7 @@ export class IndirectProber {
   }
 }
 
-type IndirectProbeResult = Pick<Probed, 'outcome' | 'reason' | 'target' | 'seniority' | 'padding'>
+type IndirectProbeResult = Pick<Probed, 'outcome' | 'seemsRunning' | 'reason' | 'target' | 'seniority' | 'padding'>
 
 function indirectResultOf(outcome: ExchangeOutcome, self: Member, target: Probe['target']): IndirectProbeResult {
   if (outcome.type !== 'reply' || outcome.message.from.name !== target.name)

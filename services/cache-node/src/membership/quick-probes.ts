@@ -5,11 +5,14 @@
  * A silent member is either paused or cut off, and notices both (see cut-off.ts), if two conditions hold:
  *
  * - A witness finds it silent too. Otherwise one link may be broken, or this node may be the one that is cut off. If the
- *   fleet has several zones, the witness must be outside this node's zone, which may be one machine.
+ *   fleet has several zones, the witness must be outside this node's zone, which may be one machine. No witness may get
+ *   a message from the member meanwhile, because a member whose port is blocked keeps serving. Such a member keeps
+ *   contacting its fixed witness (unreached.ts), which is therefore always asked.
  * - The silence lasts for `cutOffAfterMs`. One probe does not show that, because TCP retransmits it with a growing
  *   backoff, so a second one follows after that time.
  *
- * A member that refuses connections has crashed, unless another node reaches it. A firewall then rejects one link.
+ * A member that refuses connections has crashed, unless another node reaches it, or a connection from it to this node
+ * or to a witness is still open. A firewall may then be rejecting one link or the member's port.
  *
  * The result changes no status and is not gossiped, so a short pause costs the member neither a new incarnation nor its
  * place on the ring. The failure detector (detector.ts) runs independently.
@@ -21,6 +24,7 @@ import { type ExchangeOutcome, probeFailureOf } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
 import type { PeerMessage, ProbeOutcome } from './messages/message.ts'
 import { cutOffAfterMs } from './settings.ts'
+import { fixedWitnessOf } from './unreached.ts'
 
 interface QuickProbe {
   readonly name: string
@@ -58,7 +62,7 @@ export class QuickProbes {
     const running = this.#running.get(name)
     if (member && running?.isReported && !isReported) {
       running.isReported = false
-      this.#askWitnesses(member, () => {})
+      this.#askWitnesses(member, this.#witnessesOf(member), () => {})
     }
     if (!member || health.multiplier > 1 || running || this.#running.size >= settings.probeRoundsMax) return
     const repeatAt = awake + cutOffAfterMs(settings)
@@ -72,16 +76,19 @@ export class QuickProbes {
       // A refusal means a crash rather than a stall, and the main failure detector handles crashes at once.
       this.#count(probe, found === 'reply' || found === 'refused')
     }
-    probe.pending += this.#askWitnesses(member, onWitness, isReported)
+    const witnesses = this.#witnessesOf(member)
+    const fixed = fixedWitnessOf(core, member)
+    if (fixed && fixed.name !== self.name && !witnesses.includes(fixed)) witnesses.push(fixed)
+    probe.pending += this.#askWitnesses(member, witnesses, onWitness, isReported)
   }
 
-  /** Reports a member that has refused a connection as crashed, unless another node reaches it. */
+  /** Reports a member that has refused a connection as crashed, unless it seems to be running. */
   checkRefusal(name: string): void {
-    const { memberList, effects, now: since } = this.#core
+    const { memberList, contacts, effects, now: since } = this.#core
     const member = memberList.livePeer(name)
-    if (!member || this.#refusing.has(name)) return
+    if (!member || this.#refusing.has(name) || !contacts.refused(member)) return
     let isReached = false
-    let pending = this.#askWitnesses(member, (found) => {
+    let pending = this.#askWitnesses(member, this.#witnessesOf(member), (found) => {
       isReached ||= found === 'reply'
       if (--pending === 0) end()
     })
@@ -91,6 +98,13 @@ export class QuickProbes {
     }
     this.#refusing.add(name)
     if (pending === 0) end()
+  }
+
+  /** Checks whether a member still refuses connections, now that its own have closed. */
+  checkRefusalAgain({ name, urls }: Member): void {
+    this.#core.send(urls.peer, this.#builder.bare(), ({ type }) => {
+      if (type === 'refused') this.checkRefusal(name)
+    })
   }
 
   /** Ends the probes of a member from which a message has arrived, if only after a probe's timeout. */
@@ -109,9 +123,17 @@ export class QuickProbes {
     }
   }
 
-  /** Asks a few nodes to probe a member, and returns their number. `done` is called once for each of them. */
-  #askWitnesses(member: Member, done: (found: ProbeOutcome, witness: Member) => void, isReported = false): number {
-    const witnesses = peersAcrossZones(this.#core, this.#core.settings.indirectProbeCount, member.name)
+  #witnessesOf({ name }: Member): Member[] {
+    return peersAcrossZones(this.#core, this.#core.settings.indirectProbeCount, name)
+  }
+
+  /** Asks nodes to probe a member, and returns how many were asked. `done` is called once for each of those. */
+  #askWitnesses(
+    member: Member,
+    witnesses: readonly Member[],
+    done: (found: ProbeOutcome, witness: Member) => void,
+    isReported = false,
+  ): number {
     const request = () => ({ ...this.#builder.probe(member), ...(isReported && { isReported }) })
     const ask = (witness: Member): boolean =>
       this.#send(witness, request(), (outcome) => done(indirectResultOf(outcome), witness))
@@ -144,6 +166,8 @@ function directResultOf(outcome: ExchangeOutcome): ProbeOutcome {
   return outcome.type === 'failed' ? 'unknown' : probeFailureOf(outcome)
 }
 
+/** Classifies a witness's answer. A member that seems to be running counts as if it had replied. */
 function indirectResultOf(outcome: ExchangeOutcome): ProbeOutcome {
-  return outcome.type === 'reply' && outcome.message.type === 'probed' ? outcome.message.outcome : 'unknown'
+  if (outcome.type !== 'reply' || outcome.message.type !== 'probed') return 'unknown'
+  return outcome.message.seemsRunning ? 'reply' : outcome.message.outcome
 }

@@ -10,12 +10,17 @@ import type { MembershipCore } from './core.ts'
 import type { MessageBuilder } from './message-builder.ts'
 import type { Seeds } from './seeds.ts'
 
+/** The most dead members that one search contacts. Those that have died last come first, and one answer is enough. */
+export const soughtMembersMax = 64
+
 export class Reconnector {
   readonly #core: MembershipCore
   readonly #builder: MessageBuilder
   readonly #onReconnected: (peerUrl: string) => void
   readonly #contactedAt = new Map<string, number>()
   #dueAt = 0
+  /** The members from which the latest search still awaits an answer. */
+  #sought = new Set<string>()
 
   /** `onReconnected` is called with the peer URL of a dead member that replied. */
   constructor(core: MembershipCore, builder: MessageBuilder, onReconnected: (peerUrl: string) => void) {
@@ -42,11 +47,26 @@ export class Reconnector {
     for (const { member } of due.slice(0, settings.reconnectsPerSecond)) this.#contact(member)
   }
 
-  #contact({ name, urls, status }: Member): void {
+  /** Contacts the dead members now. A 'sought-dead' effect follows if all of them answer or refuse. */
+  seek(): void {
+    const { memberList, effects, now } = this.#core
+    const goneMs = ({ name }: Member): number => memberList.goneMs(name, now) ?? 0
+    const members = [...memberList.dead()].sort((a, b) => goneMs(a) - goneMs(b)).slice(0, soughtMembersMax)
+    const sought = new Set(members.map(({ name }) => name))
+    this.#sought = sought
+    const endIfAnswered = (): void => {
+      if (sought.size === 0 && sought === this.#sought) effects.push({ type: 'sought-dead' })
+    }
+    for (const member of members) this.#contact(member, () => sought.delete(member.name) && endIfAnswered())
+    endIfAnswered()
+  }
+
+  #contact({ name, urls, status }: Member, onAnswered?: () => void): void {
     this.#contactedAt.set(name, this.#core.awake)
     const message = this.#builder.gossip(name, [name], status === 'left' ? { to: name } : undefined)
     this.#core.send(urls.peer, message, (outcome) => {
       if (outcome.type === 'reply' && outcome.message.from.name === name) this.#onReconnected(urls.peer)
+      if (outcome.type !== 'late' && outcome.type !== 'failed') onAnswered?.()
     })
   }
 }

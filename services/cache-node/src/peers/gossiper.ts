@@ -110,6 +110,11 @@ export class Gossiper {
     this.#perform(this.#options.membership.receive(requestId, message, this.#now()))
   }
 
+  /** Handles the close of the last connection from a process to this node. */
+  connectionsClosed(instance: string): void {
+    if (!this.#isClosed) this.#perform(this.#options.membership.connectionsClosed(instance, this.#now()))
+  }
+
   /**
    * Announces that the node is leaving. Resolves when the announcements to its peers have completed, or after 500 ms.
    */

@@ -151,12 +151,14 @@ export class ReplicationContext {
     )
   }
 
-  sendReply(requestId: number, reply: PeerReply): void {
+  /** `missesWrites` tells the receiver that it has missed a write of this node. */
+  sendReply(requestId: number, reply: PeerReply, missesWrites = false): void {
     // A forwarded write looks late if this node's wall clock is ahead. Advance the logical clock, which the reply
     // carries to the sender, so that the retry does not look late too.
     if (reply.type === 'refused' && reply.error.code === 'RINGHOLD_TIMEOUT')
       this.clock.accept(this.clock.readAt(this.wallMs))
-    this.effects.push({ type: 'reply', requestId, envelope: this.envelope, reply })
+    const envelope = missesWrites ? { ...this.envelope, missesWrites } : this.envelope
+    this.effects.push({ type: 'reply', requestId, envelope, reply })
   }
 
   /** Frees a large value that was copied from the store. The caller must have encoded it already. */
@@ -194,6 +196,10 @@ export type ReplicationEffect =
   | { readonly type: 'probe'; readonly member: string; readonly isReported: boolean }
   /** Ask other nodes to probe this member, because it has refused a connection. Call `crashed()` if none reaches it. */
   | { readonly type: 'probe-refusing'; readonly member: string }
+  /** Tell this replica over any path that it has begun to miss writes. */
+  | { readonly type: 'misses-writes'; readonly member: string }
+  /** Contact the members that are declared dead. Call `soughtDead()` if all of them answer or refuse. */
+  | { readonly type: 'seek-dead' }
   /** Pass the peer requests that have already reached this machine to `receive()`, and then call `drained()`. */
   | { readonly type: 'drain' }
   /** Call `rested(step)` after this time, because the next tick could come much later. */

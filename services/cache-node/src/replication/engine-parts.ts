@@ -21,22 +21,25 @@ import { WaitingCommands } from './commands/waiting.ts'
 import { Writes } from './commands/writes.ts'
 import type { PartsFactory } from './data-parts.ts'
 import { Coverage } from './dedup/coverage.ts'
+import { UnconfirmedWrites } from './dedup/unconfirmed-writes.ts'
 import { HedgedForwards } from './hedging/hedged-forwards.ts'
 import { Permits } from './hedging/permits.ts'
 import { ReplicaReads } from './hedging/replica-reads.ts'
 import { Invalidator } from './invalidation/invalidations.ts'
 import { Claims } from './ownership/claims.ts'
+import { DeadSearch } from './ownership/dead-search.ts'
 import type { Readiness } from './ownership/decide.ts'
 import { Failover } from './ownership/failover.ts'
 import { Ownership } from './ownership/ownership.ts'
 import { ReplicaProgress } from './replica-progress.ts'
 import { RequestDispatcher } from './request-dispatcher.ts'
+import type { LinkDoubts } from './rpc.ts'
 import { defaultReplicationSettings, type ReplicationSettings } from './settings.ts'
 import { sharedParts } from './shared-parts.ts'
 import type { TokenSet } from './token-set.ts'
 import { Urgency } from './urgency.ts'
 
-export interface ReplicationEngineOptions {
+export interface ReplicationEngineOptions extends LinkDoubts {
   readonly self: string
   readonly fleet: { readonly seed: number; readonly copies: number }
   readonly store: ByteStore
@@ -47,8 +50,6 @@ export interface ReplicationEngineOptions {
   /** Returns a random number in [0, 1). */
   readonly random: () => number
   readonly readiness: (now: number) => Readiness
-  /** Returns whether this node has heard no peer since a time, and may soon count as cut off. Default: always false. */
-  readonly mayBeCutOffSince?: (since: number) => boolean
   /** Allocates buffers for large writes that are waiting for replicas. Default: garbage-collected memory. */
   readonly memory?: RecordMemory
   /** Runs an operation's program on one key's entry (see commands/operation.ts). */
@@ -72,15 +73,17 @@ export type EngineParts = Readonly<ReturnType<typeof engineParts>>
 export function engineParts(options: ReplicationEngineOptions, parts: PartsFactory, callbacks: EngineCallbacks) {
   const { isReady, execute, tryExecute, onFenceLifted } = callbacks
   const { self, fleet, store, clock, counters, random, readiness, limits, memory = heapMemory } = options
-  const { operate, largeCollections, slowLog, mayBeCutOffSince } = options
+  const { operate, largeCollections, slowLog, mayBeCutOffSince, mayAnswerUnawares } = options
+  const doubts = { mayBeCutOffSince, mayAnswerUnawares }
   const settings = { ...defaultReplicationSettings, ...options.settings }
-  const base = sharedParts({ self, seed: fleet.seed, store, clock, settings, random, slowLog }, mayBeCutOffSince)
+  const base = sharedParts({ self, seed: fleet.seed, store, clock, settings, random, slowLog }, doubts)
   const { context } = base
   const ownership = new Ownership(base)
   const coverage = new Coverage({ ...base, ownership })
   const progress = new ReplicaProgress({ context, ownership })
   const largeValues = new LargeValues({ context, memory })
-  const shared = { ...base, ownership, coverage, progress, counters, readiness, largeValues }
+  const unconfirmed = new UnconfirmedWrites(context)
+  const shared = { ...base, ownership, coverage, unconfirmed, progress, counters, readiness, largeValues }
   const data = parts(shared, memory)
   const { sync, repair, evictions, followers, incompleteHandovers } = data
   const waiting = new WaitingCommands(shared)
@@ -108,15 +111,23 @@ export function engineParts(options: ReplicationEngineOptions, parts: PartsFacto
   const replicaReads = new ReplicaReads({ ...shared, execution, evictions })
   const hedges = new HedgedForwards({ ...shared, waiting, replicaReads })
   const failovers = new Failover(context)
+  const deadSearch = new DeadSearch(shared)
   const scan = new Scan({ ...shared, isReady })
   const common = { ...shared, data, claims, invalidator, waiting, execution, failovers, permits, replicaReads, scan }
-  const routing: Routing = new Routing({ ...common, sync, hedges, batch: (pending) => batches.addOrdered(pending) })
+  const routing: Routing = new Routing({
+    ...common,
+    sync,
+    hedges,
+    deadSearch,
+    batch: (pending) => batches.addOrdered(pending),
+  })
   const batches = new ForwardBatches({ ...shared, replicas, waiting, hedges, routing })
   const batchExecution = new BatchExecution({ context, tryExecute })
   const replicaWrites = new ReplicaWrites({ ...shared, claims, fill: data.fill, limits, memory })
   const requests = new RequestDispatcher({ ...common, batchExecution, replicaWrites, execute })
   return {
     ...common,
+    deadSearch,
     hints,
     replicas,
     queues,

@@ -32,7 +32,9 @@ import type { InvalidationRequest } from './invalidation/invalidations.ts'
 import { NodeCommand } from './node-command.ts'
 import type { Origin } from './ownership/decide.ts'
 import type { TokenState } from './ownership/ownership.ts'
+import type { PeerStates } from './peer-states.ts'
 import { Roles, type ViewChange } from './roles.ts'
+import { mayBeHeld } from './rpc.ts'
 import { type ReplicationStatus, replicationStatus } from './status.ts'
 import type { PeerEnvelope, PeerRequest, RpcResult } from './wire/messages.ts'
 
@@ -297,9 +299,23 @@ export class ReplicationEngine {
     return this.#end()
   }
 
-  /** Returns whether a request or a reply has arrived from a member after the given time. */
-  hasContactSince(member: string, since: number): boolean {
-    return this.#parts.peers.hasContactSince(member, since)
+  /** Handles the report that no peer's requests reach this node. */
+  unreached(moment: Moment): ReplicationEffect[] {
+    this.#begin(moment)
+    this.#roles.unreached()
+    return this.#end()
+  }
+
+  /** Resumes the commands that have waited since a 'seek-dead' effect. */
+  soughtDead(moment: Moment): ReplicationEffect[] {
+    this.#begin(moment)
+    this.#roles.endDeadSearch()
+    return this.#end()
+  }
+
+  /** What replication has observed of each peer. */
+  get peers(): Pick<PeerStates, 'hasContactSince' | 'hasRoundTripSince' | 'isMissingWrites'> {
+    return this.#parts.peers
   }
 
   /**
@@ -310,7 +326,11 @@ export class ReplicationEngine {
     const { peers, background, hints, rpc } = this.#parts
     if (outcome.envelope !== undefined) {
       this.#context.observeVersion(outcome.envelope.clock)
-      peers.received(outcome.envelope.from, 'reply')
+      peers.received(
+        outcome.envelope.from,
+        outcome.type === 'reply' && mayBeHeld(outcome.reply) ? 'held reply' : 'reply',
+      )
+      if (outcome.envelope.missesWrites) peers.unreachedBy(outcome.envelope.from)
       if (outcome.envelope.isBusy) background.notePeerBusy()
       hints.replay(outcome.envelope.from)
     }
@@ -322,7 +342,7 @@ export class ReplicationEngine {
   get isIdle(): boolean {
     const { data, background, rpc, waiting, hints, leases, ownership, completeness, invalidator } = this.#parts
     const { evictions, fill } = data
-    if (fill.isRunning || !background.isQuiet) return false
+    if (fill.isRunning || this.#parts.deadSearch.isRunning || !background.isQuiet) return false
     const hasNoRequests = rpc.size === 0 && waiting.isEmpty && hints.size === 0
     const hasNoLeases = leases.size === 0
     const isStable = !this.#roles.areStale && !ownership.isClaiming && completeness.syncingTokens === 0
@@ -348,13 +368,13 @@ export class ReplicationEngine {
   tick(moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
     const { data, background, urgency, ownership, rpc, claims } = this.#parts
-    const { hints, invalidator, replicas, leases, dedup, gaps, permits } = this.#parts
+    const { hints, invalidator, replicas, leases, dedup, gaps, unconfirmed, permits } = this.#parts
     this.#tickedAt = moment.now
     this.#context.clock.advance(moment.now, moment.wallMs)
     this.#context.tickDueAt = moment.now + skippedMs
     const { sync, repair, strays, evictions, followers, fill, firstCopies } = data
     background.isUrgent = urgency.update(ownership.isClaiming)
-    for (const part of [rpc, background, claims, hints, invalidator, gaps]) part.tick()
+    for (const part of [rpc, background, claims, hints, invalidator, gaps, unconfirmed]) part.tick()
     replicas.flush()
     leases.tick(moment.now)
     dedup.tick(moment.now)
@@ -451,6 +471,7 @@ export class ReplicationEngine {
   #prepare(command: NodeCommand): void {
     const { now, self, ring } = this.#context
     this.#parts.background.noteCommand()
+    this.#parts.deadSearch.noteCommand()
     this.#check.check(command)
     if (command.dueAt <= now || command.caller?.destroyed) throw expiredError(self)
     if (command.token < 0) command.token = ring.tokenOfRange(command)
@@ -461,8 +482,8 @@ export class ReplicationEngine {
    * all of its entries.
    */
   #isReady(token: number): boolean {
-    const { ownership, permits, completeness } = this.#parts
-    const isCoordinator = ownership.holds(token) && !permits.isFenced(token)
+    const { ownership, permits, completeness, deadSearch } = this.#parts
+    const isCoordinator = ownership.holds(token) && !permits.isFenced(token) && !deadSearch.isRunning
     return isCoordinator && !completeness.isSyncing(token) && this.#options.readiness(this.#context.now) === 'yes'
   }
 

@@ -47,10 +47,12 @@ const never = Number.NEGATIVE_INFINITY
  *      lastContactAt          a message               nothing                            hasContactSince, probe
  *      isSilent               requestIsSlow           a message, clearSilent             stateOf
  *      probedAt, reportedAt   probe                   nothing                            probe
- *      unresponsiveUntil      probesFailed            a message, its time                stateOf, hasStopped, admitsWrite
- *      crashedUntil           refusalConfirmed        a message, its time                hasStopped
+ *      unresponsiveUntil      probesFailed            a message, its time                stateOf, hasStopped,
+ *      admitsWrite crashedUntil           refusalConfirmed        a message, its time                hasStopped
  *
  *      Do this node's requests reach the peer?
+ *      roundTripAt            a prompt reply          nothing                            hasRoundTripSince
+ *      isMissingWrites        missedWrite             a reply                            isMissingWrites
  *      forwardFailedAt        forwardFailed           a message, its age                 cannotReach
  *      writeRetryAt           writeFailed,            a reply                            admitsWrite
  *                             admitsWrite
@@ -69,6 +71,8 @@ export class Peer {
   reportedAt = never
   unresponsiveUntil = never
   crashedUntil = never
+  roundTripAt = never
+  isMissingWrites = false
   forwardFailedAt = never
   /** When to try replicating to the peer again after a failure. */
   writeRetryAt: number | undefined = undefined
@@ -162,6 +166,16 @@ export class PeerStates {
     return (this.#peers.get(member)?.lastContactAt ?? never) > since
   }
 
+  /** Returns whether a member has replied after the given time, to a request that it cannot have held. */
+  hasRoundTripSince(member: string, since: number): boolean {
+    return (this.#peers.get(member)?.roundTripAt ?? never) > since
+  }
+
+  /** Returns whether a replica has missed a write of this node, and has not replied since. */
+  isMissingWrites(member: string): boolean {
+    return this.#peers.get(member)?.isMissingWrites === true
+  }
+
   /** Returns a member's state object, and creates it if needed. Callers may keep it to avoid a lookup per write. */
   get(member: string): Peer {
     let peer = this.#peers.get(member)
@@ -185,15 +199,17 @@ export class PeerStates {
     return true
   }
 
-  /** Records that a request or a reply has arrived from a member. */
-  received(member: string, message: 'request' | 'reply'): void {
+  /** Records that a message has arrived from a member. A 'held reply' may answer a request that arrived long ago. */
+  received(member: string, message: 'request' | 'reply' | 'held reply'): void {
     const peer = this.get(member)
     peer.lastContactAt = this.#context.now
     peer.isSilent = false
     peer.unresponsiveUntil = never
     peer.crashedUntil = never
     peer.forwardFailedAt = never
-    if (message === 'reply') {
+    if (message === 'reply') peer.roundTripAt = this.#context.now
+    if (message !== 'request') {
+      peer.isMissingWrites = false
       peer.writeRetryAt = undefined
       peer.returnedAt = never
     } else if (peer.cannotBeReachedUntil === Number.POSITIVE_INFINITY)
@@ -222,6 +238,15 @@ export class PeerStates {
   /** Records that a member's requests do not reach this node. */
   unreachedBy(member: string): void {
     if (this.#context.view.has(member)) this.get(member).cannotBeReachedUntil = Number.POSITIVE_INFINITY
+  }
+
+  /** Records that a write did not reach a replica, and has the replica told if it may be answering hedged reads. */
+  missedWrite(member: string): void {
+    const { settings, effects } = this.#context
+    const peer = this.get(member)
+    if (peer.isMissingWrites || settings.hedgeAfterMs === 0) return
+    peer.isMissingWrites = true
+    effects.push({ type: 'misses-writes', member })
   }
 
   writeFailed(peer: Peer): void {

@@ -15,12 +15,14 @@ import { NodeCommand } from './node-command.ts'
 import type { Claims } from './ownership/claims.ts'
 import type { Origin } from './ownership/decide.ts'
 import type { Failover } from './ownership/failover.ts'
+import type { PeerStates } from './peer-states.ts'
 import { TokenSet } from './token-set.ts'
 import type { PeerEnvelope, PeerReply, PeerRequest, TokenDigest } from './wire/messages.ts'
 
 export interface RequestDispatcherOptions {
   readonly context: ReplicationContext
   readonly data: Pick<DataParts, 'followers' | 'peerRequests'>
+  readonly peers: PeerStates
   readonly claims: Claims
   readonly permits: Permits
   readonly invalidator: Invalidator
@@ -45,16 +47,22 @@ export class RequestDispatcher {
   }
 
   serve(requestId: number, envelope: PeerEnvelope, request: PeerRequest): void {
-    const { context, replicaWrites } = this.#parts
+    const { replicaWrites } = this.#parts
+    const { from } = envelope
     if (request.type !== 'apply') this.#serveOther(requestId, envelope, request)
-    else context.sendReply(requestId, { type: 'applied', results: replicaWrites.apply(request.records, envelope.from) })
+    else this.#reply(requestId, from, { type: 'applied', results: replicaWrites.apply(request.records, from) })
+  }
+
+  #reply(requestId: number, to: string, reply: PeerReply): void {
+    const { context, peers } = this.#parts
+    context.sendReply(requestId, reply, peers.isMissingWrites(to))
   }
 
   /** This is separate from `serve`, because V8 would allocate the closure for every replicated write. */
   #serveOther(requestId: number, envelope: PeerEnvelope, request: Exclude<PeerRequest, { type: 'apply' }>): void {
     const { context, data, claims, invalidator, replicaReads, batchExecution, scan, failovers } = this.#parts
     const { from, clock } = envelope
-    const reply = (message: PeerReply) => context.sendReply(requestId, message)
+    const reply = (message: PeerReply) => this.#reply(requestId, from, message)
     if (request.type === 'command') this.#serveCommand(request, clock, forwardedBy(from), reply)
     else if (request.type === 'commands') batchExecution.serve(request, clock, forwardedBy(from), reply)
     else if (request.type === 'claim') this.#serveClaim(request, from, reply)

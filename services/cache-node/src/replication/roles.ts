@@ -94,10 +94,19 @@ export class Roles {
     if (this.#parts.peers.refusalConfirmed(member, since)) this.#resumesAll = true
   }
 
-  cutOff(): void {
+  unreached(): void {
     const { peers } = this.#parts
     for (const member of peers.live) peers.unreachedBy(member)
+  }
+
+  cutOff(): void {
+    this.unreached()
     this.woke()
+  }
+
+  endDeadSearch(): void {
+    this.#parts.deadSearch.end()
+    this.#resumesAll = true
   }
 
   woke(): void {
@@ -193,8 +202,13 @@ export class Roles {
     this.#ownShareDueAt = foreignEntries > 0 ? now + ownShareEveryMs : Number.POSITIVE_INFINITY
   }
 
-  /** Tells the store which tokens this node coordinates, because the coordinator decides what to evict. */
   tick(): void {
+    if (this.#parts.deadSearch.isOverdue) this.endDeadSearch()
+    this.#reportToStore()
+  }
+
+  /** Tells the store which tokens this node coordinates, because the coordinator decides what to evict. */
+  #reportToStore(): void {
     this.#updateOwnShare()
     if (!this.#areStale) return
     this.#areStale = false

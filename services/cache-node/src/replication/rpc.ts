@@ -8,6 +8,9 @@
  * A replicated write does not time out while this node may be cut off. It would be acknowledged with one copy, its reply
  * would arrive when the network returns, and the replica may have taken over without it by then.
  *
+ * Nor does the first write that a replica misses fail while that replica may be answering hedged reads, if no third
+ * node can tell it. The replica stops by itself within a second.
+ *
  * A read of a peer's data fails if the incarnation in the reply differs from the membership view. The peer may
  * have restarted and be empty.
  */
@@ -15,7 +18,7 @@
 import type { ReplicationContext, ReplicationEffect } from './context.ts'
 import { OpenRequests } from './open-requests.ts'
 import type { PeerStates } from './peer-states.ts'
-import type { PeerRequest, RpcResult } from './wire/messages.ts'
+import type { PeerReply, PeerRequest, RpcResult } from './wire/messages.ts'
 
 /** The request types that only read a peer's data, and are therefore safe to retry. */
 const dataReads: ReadonlySet<PeerRequest['type']> = new Set(['fetch', 'list', 'pull', 'missed-invalidations'])
@@ -50,11 +53,20 @@ const lastArrivalMs = 100
 
 export const failed: RpcResult = { type: 'failed' }
 
-export interface PeerRpcOptions {
-  readonly context: ReplicationContext
-  readonly peers: PeerStates
+/** What membership knows about this node's links. */
+export interface LinkDoubts {
   /** Returns whether this node has heard no peer since a time, and may soon count as cut off. Default: always false. */
   readonly mayBeCutOffSince?: ((since: number) => boolean) | undefined
+  /**
+   * Returns whether a replica may answer hedged reads without a write of the time `since`, and cannot be told. Default:
+   * always false.
+   */
+  readonly mayAnswerUnawares?: ((replica: string, since: number, now: number) => boolean) | undefined
+}
+
+export interface PeerRpcOptions extends LinkDoubts {
+  readonly context: ReplicationContext
+  readonly peers: PeerStates
 }
 
 export class PeerRpc {
@@ -62,13 +74,15 @@ export class PeerRpc {
   readonly #context: ReplicationContext
   readonly #peers: PeerStates
   readonly #mayBeCutOffSince: (since: number) => boolean
+  readonly #mayAnswerUnawares: NonNullable<LinkDoubts['mayAnswerUnawares']>
   readonly #open = new OpenRequests<RpcCall>()
   /** The send times of the most recent timed-out requests, by request id. */
   readonly #overdue = new Map<number, number>()
   #lastId = 0
   #lastSentId = 0
 
-  constructor({ context, peers, mayBeCutOffSince = () => false }: PeerRpcOptions) {
+  constructor({ context, peers, mayBeCutOffSince = () => false, mayAnswerUnawares = () => false }: PeerRpcOptions) {
+    this.#mayAnswerUnawares = mayAnswerUnawares
     this.#mayBeCutOffSince = mayBeCutOffSince
     this.#context = context
     this.#peers = peers
@@ -105,6 +119,7 @@ export class PeerRpc {
    * peer that replied.
    */
   complete(id: number, outcome: RpcResult, incarnation?: number): void {
+    if (outcome.type !== 'reply' && this.#defersFailure(id)) return
     const call = this.#open.take(id)
     const { now } = this.#context
     if (call === undefined) {
@@ -121,6 +136,25 @@ export class PeerRpc {
     const isOtherIncarnation = incarnation !== undefined && known !== undefined && incarnation !== known
     const isOutdated = outcome.type === 'reply' && outcome.reply.type === 'records' && this.#hasDroppedSince(call)
     call.onResult((isOtherIncarnation || isOutdated) && dataReads.has(call.request.type) ? failed : outcome)
+  }
+
+  /** Leaves a failed request to the timeout if its write must wait for the replica, and returns whether it did. */
+  #defersFailure(id: number): boolean {
+    const call = this.#open.get(id)
+    if (call === undefined || !this.#awaitsReplica(call)) return false
+    call.dueAt = this.#context.now
+    return true
+  }
+
+  /**
+   * Returns whether a replicated write must not fail yet, because its replica has yet to stop answering hedged reads.
+   */
+  #awaitsReplica({ to, request, sentAt }: RpcCall): boolean {
+    const { now, settings } = this.#context
+    if (request.type !== 'apply' || request.records.length === 0 || settings.hedgeAfterMs === 0) return false
+    const since = sentAt + lastArrivalMs
+    const isFirstMiss = !this.#peers.isMissingWrites(to) && !this.#peers.hasRoundTripSince(to, since)
+    return isFirstMiss && this.#mayAnswerUnawares(to, since, now)
   }
 
   /**
@@ -168,7 +202,7 @@ export class PeerRpc {
   #failOverdue(): void {
     const isDue = ({ dueAt, request, sentAt }: RpcCall): boolean =>
       dueAt <= this.#context.now && !(request.type === 'apply' && this.#mayBeCutOffSince(sentAt + lastArrivalMs))
-    const due = this.#open.numbers((call, id) => id <= this.#lastSentId && isDue(call))
+    const due = this.#open.numbers((call, id) => id <= this.#lastSentId && isDue(call) && !this.#awaitsReplica(call))
     for (const id of due) {
       const call = this.#open.take(id)
       if (call === undefined) continue
@@ -185,6 +219,11 @@ export class PeerRpc {
 /** Returns whether a healthy peer replies to a request at once. A lease request can wait for another client. */
 function expectsPromptReply(request: PeerRequest): boolean {
   return request.type === 'command' ? request.command.type !== 'lease' : request.type === 'apply' || isForward(request)
+}
+
+/** Returns whether a peer may have held the request that has this reply, for example until a lease was free. */
+export function mayBeHeld({ type }: PeerReply): boolean {
+  return type === 'outcome' || type === 'answers' || type === 'refused' || type === 'released' || type === 'other-ring'
 }
 
 function isForward({ type }: PeerRequest): boolean {

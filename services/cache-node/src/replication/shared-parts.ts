@@ -10,7 +10,7 @@ import { FloorExchange } from './floor-exchange.ts'
 import { OpenRounds } from './invalidation/open-rounds.ts'
 import { PeerStates } from './peer-states.ts'
 import { RetainedAccount } from './retained-account.ts'
-import { PeerRpc, type PeerRpcOptions } from './rpc.ts'
+import { type LinkDoubts, PeerRpc } from './rpc.ts'
 
 /** The components that the whole replication engine shares. Each consumer declares only those that it needs. */
 export interface SharedParts {
@@ -28,14 +28,11 @@ export interface SharedParts {
   readonly watches: Watches
 }
 
-export function sharedParts(
-  options: ReplicationContextOptions,
-  mayBeCutOffSince?: PeerRpcOptions['mayBeCutOffSince'],
-): SharedParts {
+export function sharedParts(options: ReplicationContextOptions, doubts: LinkDoubts = {}): SharedParts {
   const context = new ReplicationContext(options)
   const peers = new PeerStates(context)
   const completeness = new Completeness({ context, peers })
-  const rpc = new PeerRpc({ context, peers, mayBeCutOffSince })
+  const rpc = new PeerRpc({ context, peers, ...doubts })
   const retained = new RetainedAccount(options.settings.retainedBytesMax)
   return {
     context,

@@ -6,6 +6,7 @@ import {
   type Gossip,
   jsonBytes,
   messageBytesMax,
+  missingWritesMax,
   updateBytes,
   utf8Bytes,
 } from '#node/membership/messages/message.js'
@@ -65,6 +66,8 @@ test('a message with any field out of range is rejected', async (t) => {
     ['URL with an invalid port', gossipFrom({ ...from, urls: { ...from.urls, peer: 'http://host:70000' } })],
     ['URL with an invalid host', gossipFrom({ ...from, urls: { ...from.urls, peer: 'http://[::1' } })],
     ['URL with a trailing slash', gossipFrom({ ...from, urls: { ...from.urls, peer: 'http://host:1/' } })],
+    ['negative echo delay', { ...gossipFrom(from), echoInMs: -1 }],
+    ['too many replicas', { ...gossipFrom(from), missingWrites: Array(missingWritesMax + 1).fill('node-2') }],
     ['incarnation 0', gossipFrom({ ...from, incarnation: 0 })],
     ['incarnation too high to increment', gossipFrom({ ...from, incarnation: Number.MAX_SAFE_INTEGER })],
     ['incarnation with a fraction', gossipFrom({ ...from, incarnation: 1.5 })],

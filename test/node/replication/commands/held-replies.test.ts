@@ -52,7 +52,8 @@ function alone() {
   const fleet = busyFleet()
   fleet.b.isDown = fleet.c.isDown = true
   fleet.net.setView({ a: 'alive', b: 'dead', c: 'dead' }, ['a'])
-  fleet.net.run(100)
+  // The first command makes the isolated node wait for its dead peers.
+  fleet.run({ type: 'get' })
   return fleet
 }
 

@@ -388,3 +388,46 @@ test('a read that its hedge has answered is not retried when the fetch of its ke
   failFetch?.()
   t.equal(c.engine.status.waiting, 0)
 })
+
+test('a replica learns of missed writes from the replies to its own replication', async (t) => {
+  const { net, a, b, key } = fleet()
+  net.fate = ({ from, to, isReply }) => (from === 'a' && to === 'b' && !isReply ? 'refused' : 1)
+  a.remove(key)
+  net.run(10)
+  t.equal(hedge(net, b, key), 'old')
+  b.set(net.keyOf('b', ['b', 'a']), 'value')
+  net.run(10)
+  t.equal(hedge(net, b, key), 'held')
+})
+
+test('no write is acknowledged without a replica that cannot be told, until it has stopped answering', async (t) => {
+  for (const fate of ['lost', 'refused'] as const) {
+    const { net, a, key } = fleet()
+    net.fate = ({ to }) => (to === 'b' ? fate : 1)
+    a.hasUnawareReplica = true
+    const writes = [a.set(key, 'new')]
+    net.run(settings.replicaTimeoutMs + 100)
+    writes.push(a.set(net.keyOf('a', ['a', 'b'], 1), 'new'))
+    net.run(settings.replicaTimeoutMs + 100)
+    t.match(writes, [{ answer: undefined }, { answer: undefined }], fate)
+    a.hasUnawareReplica = false
+    net.run(20)
+    t.match(writes, [{ answer: { outcome: { copies: 1 } } }, { answer: { outcome: { copies: 1 } } }], fate)
+  }
+})
+
+test('the reply to a forwarded command, which may have been held, is no round trip', async (t) => {
+  const { net, a, b, key } = fleet()
+  net.fate = ({ request }) => (request.type.startsWith('command') ? 1 : 'lost')
+  const since = net.now
+  b.get(key)
+  net.run(10)
+  t.strictSame(
+    [b.engine.peers.hasContactSince('a', since), b.engine.peers.hasRoundTripSince('a', since)],
+    [true, false],
+  )
+  net.fate = () => 1
+  a.set(key, 'new')
+  net.run(10)
+  t.ok(a.engine.peers.hasRoundTripSince('b', since))
+})

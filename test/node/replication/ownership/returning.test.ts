@@ -1,4 +1,5 @@
 /** Tests the claims of nodes that have declared each other dead, when they meet again. */
+import { deadSearchMsMax } from '#node/replication/ownership/dead-search.js'
 import { returnedClaimMsMax } from '#node/replication/peer-states.js'
 import { test } from '#tap'
 import type { Sent, SmallNet, SmallNode } from '../small-net.ts'
@@ -23,7 +24,9 @@ test('a node that has declared its peers dead claims its ring tokens again when 
   net.setView({ a: 'alive', b: 'dead', c: 'dead' }, ['a'])
   t.equal(a.get(key).answer, undefined, 'it has learned of its own death, and waits for those peers')
   net.run(3_100)
-  t.equal(textOf(a.get(key).answer), 'old', 'it serves alone again')
+  const alone = a.get(key)
+  net.run(deadSearchMsMax)
+  t.equal(textOf(alone.answer), 'old', 'it serves alone again')
   net.fate = () => 1
   net.setView(net.all)
   const read = a.get(key)

@@ -13,7 +13,6 @@ import { decodeResult } from '#node/operations/wire/program.js'
 import type { OperationResult } from '#node/replication/commands/operation.js'
 import type { KeyLocation } from '#node/store/store.js'
 import { operationOf, type RedisCommand } from '../../../node/replication/operations.ts'
-import { allowsStaleHedges } from '../one-fault.ts'
 import type { Ending } from '../sim-client.ts'
 import type { SimNode } from '../sim-node.ts'
 import { integerBetween, oneOf, type Random, streamOf } from '../streams.ts'
@@ -167,8 +166,7 @@ export class Collecting {
     const members = this.#acknowledged.get(collection) as string[]
     const member = members.at(-1)
     if (member === undefined) return
-    this.#call(collection, [[collection.type === 'hash' ? 'HGET' : 'ZRANK', member]], false, (ending, isHedged) => {
-      if (isHedged && allowsStaleHedges(this.#world.plan)) return
+    this.#call(collection, [[collection.type === 'hash' ? 'HGET' : 'ZRANK', member]], false, (ending) => {
       if (ending.type !== 'hit' || this.#mayBeLost || !oracle.isStrict || !members.includes(member)) return
       this.#world.count('read of a collection')
       const [reply] = decodeResult(ending.value)

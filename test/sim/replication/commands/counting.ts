@@ -5,6 +5,7 @@
  */
 import { cacheName } from '../keys.ts'
 import type { Fault } from '../plan.ts'
+import type { Ending } from '../sim-client.ts'
 import type { SimNode } from '../sim-node.ts'
 import { replicationSettings } from '../sim-settings.ts'
 import { integerBetween, oneOf, type Random, streamOf } from '../streams.ts'
@@ -99,14 +100,22 @@ export class Counting {
     return networkFault !== undefined && oracle.isStrict && oracle.healedAt < 0
   }
 
-  #one(name: string, by: number): void {
+  /** Increments every counter through one node. */
+  incrementAllAt(node: string): void {
+    for (const name of names) this.#one(name, 1, this.#world.named(node))
+  }
+
+  #one(name: string, by: number, at?: SimNode): void {
     const count = this.#counts.get(name) as Count
     count.asked += by
     const command = { type: 'increment', cache: cacheName, key: Buffer.from(name), by: BigInt(by) } as const
-    oneOf(this.#random, this.#world.clients).call(name, command, (ending) => {
+    const end = (ending: Ending): void => {
       if (ending.type === 'counted') count.acknowledged += by
       else if (ending.type === 'failed' && ending.executed === 'no') (this.#counts.get(name) as Count).asked -= by
-    })
+    }
+    const client = oneOf(this.#random, this.#world.clients)
+    if (at === undefined) client.call(name, command, end)
+    else client.callAt(at, name, command, end)
   }
 }
 

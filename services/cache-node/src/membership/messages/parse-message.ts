@@ -19,6 +19,7 @@ import {
   type MemberUpdate,
   memberBytes,
   messageBytesMax,
+  missingWritesMax,
   type PeerMessage,
   type ProbeOutcome,
   recordBytesMax,
@@ -66,6 +67,9 @@ function message(body: Plain, sender: Member | undefined): PeerMessage {
         type: 'gossip',
         ...envelope(body, sender),
         ...(body.to !== undefined && { to: text(body.to, nameCharsMax) }),
+        ...(body.echoInMs !== undefined && { echoInMs: integer(body.echoInMs, 0, deadlineMsMax) }),
+        ...((body.echo === 'prompt' || body.echo === 'delayed') && { echo: body.echo }),
+        ...(body.missingWrites !== undefined && { missingWrites: replicaNames(body.missingWrites) }),
         digest: integer(body.digest, 0, 0xffffffff),
         rumours: rows(body.rumours).map(memberUpdate),
         heartbeats: rows(body.heartbeats).map(heartbeat),
@@ -89,6 +93,7 @@ function message(body: Plain, sender: Member | undefined): PeerMessage {
         type: 'probed',
         ...envelope(body, sender),
         outcome,
+        ...(body.seemsRunning === true && { seemsRunning: true }),
         ...(body.reason !== undefined && { reason: linkFailure(body.reason) }),
         ...(target && { target: { member: member(target.member), heartbeat: count(target.heartbeat) } }),
       }
@@ -168,6 +173,12 @@ function fleetIds(value: unknown): string[] {
   const list = rows(value)
   if (list.length > fleetIdsMax || !list.every(isFleetId)) throw new Malformed()
   return [...list]
+}
+
+function replicaNames(value: unknown): string[] {
+  const list = rows(value)
+  if (list.length > missingWritesMax) throw new Malformed()
+  return list.map((name) => text(name, nameCharsMax))
 }
 
 function isRecordOf({ name, urls, incarnation, status, zone, weight, instance }: Plain, known: Member): boolean {

@@ -143,6 +143,7 @@ export class HintedHandoff {
   add(owner: string, write: Write, progress: WriteProgress): void {
     const { token, cache, key } = write.location
     if (write.sequence !== 0) this.#options.peers.get(owner).missed.add(token)
+    this.#options.peers.missedWrite(owner)
     const savedReply = hintedReplyOf(write)
     const bytes = key.length + overheadBytes + (savedReply?.type === 'hit' ? savedReply.value.length : 0)
     if (!this.#makeSpace(bytes)) {

@@ -22,6 +22,7 @@ import type { AbsenceReason } from '../../store/store.ts'
 import { BlockAllocator } from '../block-allocator.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { DedupTable } from '../dedup/dedup-table.ts'
+import type { UnconfirmedWrites } from '../dedup/unconfirmed-writes.ts'
 import { HitSink, ttlMsLeft } from '../hit-sink.ts'
 import type { NodeCommand } from '../node-command.ts'
 import type { Readiness } from '../ownership/decide.ts'
@@ -36,6 +37,7 @@ import type { Writes } from './writes.ts'
 export interface LocalExecutionOptions {
   readonly context: ReplicationContext
   readonly dedup: DedupTable
+  readonly unconfirmed: UnconfirmedWrites
   readonly leases: Leases
   readonly writes: Writes
   readonly queues: KeyQueues
@@ -89,12 +91,13 @@ export class LocalExecution {
   }
 
   #tryExecute(command: NodeCommand, done: CommandCallback, sink?: HitSink): ReturnType<LocalExecution['tryExecute']> {
-    const { queues, writes, dedup, retries } = this.#options
+    const { queues, writes, dedup, retries, unconfirmed } = this.#options
     if (command.type === 'get') return queues.mustReadWait(command) ? 'must-wait' : this.#read(command, sink)
     const hasIdempotencyKey = isDeduplicated(command)
     const number = hasIdempotencyKey ? dedup.find(command) : 0
     const canAnswer = number !== 0 && retries.canAnswer(number, command)
     if (!canAnswer && writes.mustWait(command, number !== 0)) return 'must-wait'
+    unconfirmed.checkKey(command)
     const known = number === 0 ? undefined : retries.firstOutcome(number, command)
     if (known !== undefined) {
       const outcome = retries.confirm(command, known, done)

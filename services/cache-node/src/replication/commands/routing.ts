@@ -30,6 +30,7 @@ import type { HedgedForwards } from '../hedging/hedged-forwards.ts'
 import type { Permits } from '../hedging/permits.ts'
 import type { ReplicaReads } from '../hedging/replica-reads.ts'
 import type { Claims } from '../ownership/claims.ts'
+import type { DeadSearch } from '../ownership/dead-search.ts'
 import { type Decision, decide, type Readiness } from '../ownership/decide.ts'
 import type { Failover } from '../ownership/failover.ts'
 import type { Ownership } from '../ownership/ownership.ts'
@@ -68,6 +69,7 @@ export interface RoutingOptions {
   readonly execution: LocalExecution
   readonly failovers: Failover
   readonly permits: Pick<Permits, 'isFenced'>
+  readonly deadSearch: Pick<DeadSearch, 'isRunning'>
   readonly replicaReads: Pick<ReplicaReads, 'hasPermit'>
   readonly hedges: HedgedForwards
   /** Forwards a command to its coordinator in a batch (forward-batches.ts). Returns false if it must travel alone. */
@@ -129,6 +131,12 @@ export class Routing {
     if (decision.type === 'execute' && this.#options.permits.isFenced(token)) {
       pending.done.waitsFor?.('event-loop', pending.command)
       pending.waitReason = 'the node has stalled, and is asking its replicas whether they have taken over'
+      this.#options.waiting.park(pending)
+      return undefined
+    }
+    if (decision.type === 'execute' && this.#options.deadSearch.isRunning) {
+      pending.done.waitsFor?.('ring-change', pending.command)
+      pending.waitReason = 'the node is isolated, and is contacting the members that it has declared dead'
       this.#options.waiting.park(pending)
       return undefined
     }

@@ -27,6 +27,7 @@ import type { Watches } from '../../watches/watches.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { DedupTable } from '../dedup/dedup-table.ts'
 import { RefusedWrites } from '../dedup/refused-writes.ts'
+import type { UnconfirmedWrites } from '../dedup/unconfirmed-writes.ts'
 import type { OpenRounds } from '../invalidation/open-rounds.ts'
 import type { Followers } from '../joining/followers.ts'
 import type { NodeCommand } from '../node-command.ts'
@@ -72,6 +73,7 @@ type Prepared = Write | CommandResult | 'must-wait' | undefined
 
 export interface WritesOptions extends AcknowledgeOptions, InDoubtOptions {
   readonly dedup: DedupTable
+  readonly unconfirmed: UnconfirmedWrites
   readonly openRounds: OpenRounds
   readonly leases: Leases
   readonly watches: Watches
@@ -387,6 +389,7 @@ export class Writes {
     if (isStored || write.pendingReplicas === 0) this.#apply(write)
     if (write.pendingReplicas > 0) return
     if (write.draft !== undefined) this.#endEarlier(write)
+    if (write.copies < 2 && write.epoch !== this.#options.ownership.epoch) this.#options.unconfirmed.add(write)
     if (write.done !== undefined) acknowledge(this.#options, write, write.error ?? this.#resultOf(outcomeOf(write)))
     if (write.error === undefined)
       this.#options.evictions.notifyOverwrite(write.location, write.change, write.copies < 2)

@@ -86,9 +86,10 @@ export class PeerReader extends FrameReader {
   reply(): { readonly envelope: PeerEnvelope; readonly reply: PeerReply } {
     if (!transientReplies.has(this.type)) this.keep()
     const envelope = this.#fields.envelope(this.#has(frameFlags.busy))
+    const missesWrites = this.#has(frameFlags.missesWrites) && this.type !== peerFrames.released
     const reply = this.#reply()
     this.done()
-    return { envelope, reply }
+    return { envelope: missesWrites ? { ...envelope, missesWrites } : envelope, reply }
   }
 
   #request({ clock }: PeerEnvelope): PeerRequest {

@@ -114,6 +114,7 @@ export class PeerWriter extends FrameWriter {
     this.#id = id
     this.#envelope = envelope
     this.#envelopeFlags = envelope.isBusy ? frameFlags.busy : 0
+    if (envelope.missesWrites && reply.type !== 'released') this.#envelopeFlags |= frameFlags.missesWrites
     switch (reply.type) {
       case 'applied':
         return this.#applied(reply.results)

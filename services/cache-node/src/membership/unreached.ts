@@ -1,0 +1,129 @@
+/**
+ * Notices that the requests of other machines do not reach this node, whether or not its own requests work. A healthy
+ * node never waits long for one, because it keeps a caller (echoes.ts). Only peers outside the node's zone count, or
+ * all peers if the fleet has one zone.
+ *
+ *      without a request for    the node
+ *      500 ms                   asks a few peers to call it. One of them is its fixed witness, which then keeps the
+ *                               replicas from taking over while the node still serves (quick-probes.ts).
+ *      800 ms                   stops answering hedged reads, because it may be missing writes.
+ *
+ * The second rule needs no message, so it also works where no third node can tell a replica of its missed writes. The
+ * coordinator then waits for it (`mayAnswerUnawares`).
+ */
+import type { Member } from '@ringhold/sdk/internal/membership'
+import { isOnRing } from '@ringhold/sdk/internal/protocol'
+import type { MembershipCore } from './core.ts'
+import { contactShare, peersAcrossZones, zonesOf } from './cut-off.ts'
+import type { MessageBuilder } from './message-builder.ts'
+import { cutOffAfterMs } from './settings.ts'
+
+export class UnreachedDetector {
+  readonly #core: MembershipCore
+  readonly #builder: MessageBuilder
+  /** The number of zones, up to three. It is undefined after a change of the view. */
+  #zones: number | undefined
+  /** The awake times of the last request from an outside peer, and of the last attempt to get one. */
+  #requestedAt = 0
+  #contactedAt = 0
+  #isReported = false
+  /** When an outside peer last replied, on the clock of `now`. */
+  #repliedAt = Number.NEGATIVE_INFINITY
+
+  constructor(core: MembershipCore, builder: MessageBuilder) {
+    this.#core = core
+    this.#builder = builder
+  }
+
+  /** Returns whether a peer's messages count. */
+  isOutside({ name, zone }: Member): boolean {
+    const { self } = this.#core
+    return name !== self.name && (zone !== self.zone || this.#zoneCount === 1)
+  }
+
+  /**
+   * Returns whether a replica that has missed a write at the time `since` may still be answering hedged reads, although
+   * no third node can tell it. A replica without an open connection has crashed.
+   */
+  mayAnswerUnawares(name: string, since: number, now: number): boolean {
+    const { memberList, contacts, liveCount, settings } = this.#core
+    const replica = memberList.livePeer(name)
+    if (replica === undefined || !this.isOutside(replica) || (liveCount > 2 && this.#zoneCount !== 2)) return false
+    const hasStopped = now >= since + cutOffAfterMs(settings) + settings.tickIntervalMs
+    return !hasStopped && this.#repliedAt <= since && contacts.other.isConnected(replica.instance)
+  }
+
+  /** Returns whether a tick at this awake time can be skipped. */
+  isQuiet(awake: number): boolean {
+    return !this.#expectsRequests || !(this.#isReportDue(awake) || this.#isContactDue(awake))
+  }
+
+  viewChanged(): void {
+    this.#zones = undefined
+  }
+
+  requested(from: Member): void {
+    if (!this.isOutside(from)) return
+    this.#requestedAt = this.#core.awake
+    this.#isReported = false
+  }
+
+  replied(from: Member): void {
+    if (this.isOutside(from)) this.#repliedAt = this.#core.now
+    if (this.#core.contacts.lacksEchoes(from.name)) this.requested(from)
+  }
+
+  tick(): void {
+    const { awake, effects } = this.#core
+    if (!this.#expectsRequests) this.#requestedAt = awake
+    if (this.#isReportDue(awake)) {
+      this.#isReported = true
+      effects.push({ type: 'unreached' })
+    }
+    if (this.#isContactDue(awake)) this.#askForCalls()
+  }
+
+  #isReportDue(awake: number): boolean {
+    return !this.#isReported && awake - this.#requestedAt >= cutOffAfterMs(this.#core.settings)
+  }
+
+  #isContactDue(awake: number): boolean {
+    return awake - Math.max(this.#requestedAt, this.#contactedAt) >= contactShare * cutOffAfterMs(this.#core.settings)
+  }
+
+  get #zoneCount(): number {
+    this.#zones ??= zonesOf(this.#core).size
+    return this.#zones
+  }
+
+  get #expectsRequests(): boolean {
+    const { liveCount, self } = this.#core
+    return liveCount > 1 && self.status !== 'joining'
+  }
+
+  #askForCalls(): void {
+    const core = this.#core
+    this.#contactedAt = core.awake
+    const witness = fixedWitnessOf(core, core.self)
+    const others = peersAcrossZones(core, core.settings.fanout - 1, witness?.name)
+    for (const peer of witness ? [witness, ...others] : others)
+      if (this.isOutside(peer)) core.send(peer.urls.peer, { ...this.#builder.bare(), echoInMs: 0 }, () => {})
+  }
+}
+
+/**
+ * Returns the member that follows the given one by name, skipping those of its zone unless there are no others. Every
+ * node computes the same one, so a replica knows which peer an unreached coordinator keeps contacting.
+ */
+export function fixedWitnessOf({ memberList }: MembershipCore, member: Member): Member | undefined {
+  const { names } = memberList
+  const at = names.indexOf(member.name)
+  let inside: Member | undefined
+  for (let step = 1; step < names.length; step++) {
+    const next = memberList.get(names[(at + step) % names.length] as string)
+    if (next === undefined || !isOnRing(next.status)) continue
+    if (next.zone !== member.zone) return next
+    inside ??= next
+  }
+  return inside
+}

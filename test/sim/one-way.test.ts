@@ -1,0 +1,175 @@
+/** Tests faults of one direction: which of them stop a node, allow a takeover, or end a replica's hedged reads. */
+import { delayedEchoesMax } from '#node/membership/echoes.js'
+import { missingWritesMax } from '#node/membership/messages/message.js'
+import { soughtMembersMax } from '#node/membership/reconnector.js'
+import { test } from '#tap'
+import { sampledCases } from '../sample.ts'
+import type { FleetOptions, SimFleet, SimProcess } from './fleet.ts'
+import { allSee, underSeeds } from './scenario.ts'
+import { warmFleet } from './warm.ts'
+
+/** How long a node's outgoing connections stay blocked. SIM_BLOCKED_MS sets another time. */
+const blockedMs = Number(process.env.SIM_BLOCKED_MS ?? 5_000)
+
+/**
+ * Returns a fleet in which each node has a zone, and has had a connection from every peer if there are up to twelve.
+ */
+function fleetOf(size: number, options: FleetOptions) {
+  const fleet = warmFleet(size, { zoneOf: (name) => name, wire: size <= 12, ...options })
+  fleet.onView = () => {}
+  fleet.run((size <= 12 ? 4_500 : 2_000) + fleet.random() * 600)
+  const [node, ...peers] = fleet.processes as [SimProcess, SimProcess, ...SimProcess[]]
+  return { fleet, node, peers }
+}
+
+function block(links: Set<string>, from: readonly SimProcess[], to: readonly SimProcess[]): void {
+  for (const a of from) for (const b of to) links.add(`${a.url}>${b.url}`)
+}
+
+/** Returns the names of the processes that have emitted an effect. */
+function having({ processes }: SimFleet, type: Parameters<SimProcess['happened']>[0]): string[] {
+  return processes.filter((each) => each.happened(type).length > 0).map(({ name }) => name)
+}
+
+test('a node stops within a probe timeout if its packets are lost, although requests still reach it', async (t) => {
+  for (const size of [3, 12]) {
+    underSeeds(t, 5, (seed, say) => {
+      const { fleet, node, peers } = fleetOf(size, { seed })
+      block(fleet.cuts, [node], peers)
+      fleet.run(950)
+      t.strictSame(having(fleet, 'cut-off'), [node.name], say(`${size} members`))
+    })
+  }
+})
+
+test('a node whose outgoing connections are blocked never stops', async (t) => {
+  for (const size of [3, 6, 12, 50]) {
+    for (const [firewall, isMixed] of sampledCases([
+      ['firewalls', false],
+      ['firewalls', true],
+      ['rejections', false],
+    ] as const)) {
+      underSeeds(t, 5, (seed, say) => {
+        const isPrevious = (name: string) => isMixed && Number(name.slice(-4)) % 2 === 0
+        const { fleet, node, peers } = fleetOf(size, { seed, isPrevious })
+        block(fleet[firewall], [node], peers)
+        fleet.run(blockedMs)
+        t.strictSame(node.happened('cut-off'), [], say(`${size} members, ${firewall}, mixed: ${isMixed}`))
+        t.equal(node.membership.detectorCounts.deaths, 0)
+      })
+    }
+  }
+})
+
+test('a request from a peer of the previous version counts as heard', async (t) => {
+  const { fleet, node, peers } = fleetOf(3, { seed: 1, isPrevious: (name) => name !== 'node-0001' })
+  block(fleet.firewalls, [node], peers)
+  fleet.run(5_000)
+  t.strictSame([node.happened('cut-off'), node.happened('unreached')], [[], []])
+})
+
+test('no node of a healthy fleet stops or counts as unreached, and echoes at most double its requests', async (t) => {
+  for (const size of [2, 3, 4, 12]) {
+    const { fleet, node } = fleetOf(size, { seed: size })
+    const requests = fleet.record(node, 20_000)
+    const regular = requests.filter((each) => each.type === 'gossip' && !each.echo && each.echoInMs === undefined)
+    t.ok(requests.length <= 2 * regular.length, `${size} members: ${regular.length} of ${requests.length} are regular`)
+    t.strictSame([having(fleet, 'cut-off'), having(fleet, 'unreached')], [[], []])
+  }
+})
+
+test('a node calls back a limited number of peers', async (t) => {
+  const { fleet, node, peers } = fleetOf(delayedEchoesMax + 3, { seed: 1 })
+  const [template] = fleet.record(node, 600)
+  for (const [at, { membership }] of peers.entries())
+    node.membership.receive(-1 - at, { ...template, from: membership.self, echoInMs: 1 } as never, node.clock.now())
+  const effects = node.membership.tick(node.clock.now() + 150)
+  const echoes = effects.filter((effect) => effect.type === 'exchange' && 'echo' in effect.message)
+  t.equal(echoes.length, delayedEchoesMax)
+})
+
+test('a node whose port is blocked is not found unresponsive, and stops answering hedged reads', async (t) => {
+  for (const size of [3, 12, 30]) {
+    underSeeds(t, 5, (seed, say) => {
+      const { fleet, node, peers } = fleetOf(size, { seed })
+      block(fleet.firewalls, peers, [node])
+      for (const round of [1, 2]) {
+        for (const peer of peers) peer.perform(peer.membership.probeSilent(node.name, peer.clock.now()))
+        fleet.run(950)
+        t.strictSame(having(fleet, 'unreached'), [node.name], say(`${size} members, round ${round}`))
+        fleet.run(300)
+      }
+      t.strictSame([having(fleet, 'unresponsive'), having(fleet, 'cut-off')], [[], []], say(`${size} members`))
+    })
+  }
+})
+
+test('a node whose port is rejected counts neither as crashed nor as dead', async (t) => {
+  for (const size of [2, 3, 12]) {
+    underSeeds(t, 5, (seed, say) => {
+      const { fleet, node, peers } = fleetOf(size, { seed })
+      block(fleet.rejections, peers, [node])
+      // One peer has to rely on its witnesses.
+      if (size > 2) peers[0].connections.delete(node.instance)
+      for (let round = 0; round < 20; round++) {
+        for (const peer of peers) peer.perform(peer.membership.probeRefusing(node.name, peer.clock.now()))
+        fleet.run(500)
+      }
+      if (size <= 3) t.equal(node.membership.detectorCounts.refutations, 0, say('it is not even suspected'))
+      const deaths = peers.filter(({ membership }) => membership.detectorCounts.deaths > 0)
+      t.strictSame([having(fleet, 'crashed'), deaths.length], [[], 0], say(`${size} members`))
+    })
+  }
+})
+
+test('a crash that leaves connections open is found within 4 s, or as soon as they close', async (t) => {
+  for (const size of [2, 3, 12]) {
+    for (const closes of [false, true]) {
+      underSeeds(t, 5, (seed, say) => {
+        const { fleet, node, peers } = fleetOf(size, { seed })
+        const [replica] = peers
+        node.condition = 'down'
+        replica.perform(replica.membership.probeRefusing(node.name, replica.clock.now()))
+        fleet.run(100)
+        t.strictSame(having(fleet, 'crashed'), [])
+        if (closes) node.closeConnections()
+        const isFound = () => allSee(fleet, node.name, 'dead') || (closes && replica.happened('crashed').length > 0)
+        t.not(fleet.msUntil(isFound, closes ? 150 : 3_900), undefined, say(`${size} members, closes: ${closes}`))
+      })
+    }
+  }
+})
+
+test('every replica learns of missed writes within a second, although no connection can leave', async (t) => {
+  underSeeds(t, 5, (seed, say) => {
+    const { fleet, node, peers } = fleetOf(missingWritesMax + 14, { seed, wire: true })
+    block(fleet.rejections, [node], peers)
+    for (const { name } of peers) {
+      node.missingWrites.add(name)
+      node.perform(node.membership.missesWrites(name, node.clock.now()))
+    }
+    fleet.run(1_000)
+    t.equal(having(fleet, 'unreached-by').length, peers.length, say('all are told'))
+  })
+})
+
+test('a search of the dead members ends when they have answered or refused, but not while one is silent', async (t) => {
+  for (const [size, state, ends] of [
+    [3, 'up', true],
+    [3, 'down', true],
+    [3, 'silent', false],
+    [soughtMembersMax + 3, 'down', true],
+  ] as const) {
+    const { fleet, node, peers } = fleetOf(size, { seed: 1 })
+    const [template] = fleet.record(node, 600)
+    for (const peer of peers) peer.loseHost()
+    const rumours = peers.map(({ membership }) => ({ member: { ...membership.self, status: 'dead' } }))
+    node.membership.receive(-1, { ...template, type: 'gossip', rumours, heartbeats: [] } as never, node.clock.now())
+    for (const peer of peers) peer.condition = peer === peers[0] ? state : 'down'
+    const effects = node.membership.seekDead(node.clock.now())
+    t.equal(effects.filter(({ type }) => type === 'exchange').length, Math.min(soughtMembersMax, peers.length))
+    node.perform(effects)
+    fleet.run(400)
+    t.equal(node.happened('sought-dead').length, ends ? 1 : 0, `${size} members, ${state}`)
+  }
+})
