@@ -9,6 +9,7 @@ import {
   type Hello,
   isAnswer,
   type News,
+  type Outcome,
   ReceivedHit,
   RingholdError,
   readHello,
@@ -122,16 +123,18 @@ export class PendingRequests {
       if (attempt === undefined) {
         throw answer instanceof RingholdError ? unparsedByNode(answer) : reader.bad(`no pending request has id ${id}`)
       }
-      if (answer instanceof RingholdError) this.errors++
+      // `instanceof` calls a method of the error class, which is too slow for every reply.
+      const error = reader.type === frameTypes.error ? (answer as RingholdError) : undefined
+      if (error !== undefined) this.errors++
       const { command } = attempt
-      if (command.type === 'get') command.leasing?.settle(answer instanceof RingholdError ? 'refused' : answer)
+      if (command.type === 'get') command.leasing?.settle(error === undefined ? (answer as Outcome) : 'refused')
       if (attempt.isCancelled) {
-        attempt.answeredLate?.(answer instanceof RingholdError ? answer : undefined)
+        attempt.answeredLate?.(error)
         continue
       }
-      if (answer instanceof RingholdError && this.#hasExpiredHere(answer)) this.#options.onExpired?.(attempt)
-      if (answer instanceof RingholdError) attempt.fail({ type: 'reply', error: answer, ring: answer.facts.ring })
-      else attempt.succeed(answer)
+      if (error !== undefined && this.#hasExpiredHere(error)) this.#options.onExpired?.(attempt)
+      if (error !== undefined) attempt.fail({ type: 'reply', error, ring: error.facts.ring })
+      else attempt.succeed(answer as Outcome)
     }
     if (!hasResponse && reader.partialType !== undefined && !isInvalidation(reader.partialType))
       this.#options.onResponse?.()
