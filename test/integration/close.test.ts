@@ -175,9 +175,17 @@ test('while a client closes, a loader, an update function and a job can make cal
   }
 })
 
-test('a timer that a loader has left behind does not keep a closing client open', async (t) => {
+test('a timer that a loader has left behind does not keep a closing client open, even after other work has hung', async (t) => {
   const client = await Ringhold.connect(await optionsOf())
   const { open, opened } = gate()
+  const hang = () => new Promise<never>(() => {})
+  await t.rejects(client.getOrSet('hung', hang, { loadTimeoutMs: 1 }), { code: 'RINGHOLD_TIMEOUT' })
+  const aborting = new AbortController()
+  const abortAndHang = () =>
+    later(0)
+      .then(() => aborting.abort())
+      .then(hang)
+  await t.rejects(client.update('hung', abortAndHang, { signal: aborting.signal }), { name: 'AbortError' })
   const codes = new Set<string>()
   let [loads, running] = [0, 0]
   const load = () => {
