@@ -111,7 +111,9 @@ await posting.close()
 
 const cache: Sdk.Cache = client.cache('adapters', { nearCache: { bytesMax: 1_048_576, ttlMs: 60_000 } })
 for (const codec of [sdk.typedJson, entries.get('./msgpack')?.msgpack as unknown as Sdk.Codec])
-  await use('codec', codec, { encode: [1], decode: () => client.cache('codecs', { codec }).getOrSet('a', () => 1) })
+  await use('codec', codec, { encode: [1], decode: () => client.cache('codecs', { codec }).getOrSet('a', () => 1) }, [
+    'roundedIn',
+  ])
 await useEntry('./msgpack', {})
 
 const { KeyvRinghold: keyv } = await useEntry('./keyv', { KeyvRinghold: create('./keyv', 'KeyvRinghold', cache) })
