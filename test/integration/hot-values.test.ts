@@ -1,10 +1,13 @@
 /** Tests hot values on real nodes. sim/sdk/hot-values.test.ts has their rules, and the faults between the nodes. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { queryObjects } from 'node:v8'
 import { lineOf } from '#node/auth/token-list.js'
 import { json, Ringhold, typedJson } from '#sdk/index.js'
-import { idleCachesMax } from '#sdk/loading/singleflight.js'
+import { idleCachesMax, Loads } from '#sdk/loading/singleflight.js'
 import { defaultAdmission } from '#sdk/near-cache/hot-values.js'
+import { InFlightMap } from '#sdk/protocol/index.js'
+import { systemRuntime } from '#sdk/time/timers.js'
 import { patienceMs, until } from '#support/until.ts'
 import { test } from '#tap'
 import { fleetOf } from '../cli/backup/backup-fleet.ts'
@@ -64,20 +67,24 @@ test('a value that cannot be decoded fails every read', async (t) => {
     await t.rejects(client.get('row'), { code: 'RINGHOLD_BAD_REPLY' })
 })
 
-test('10,000 handles share one table, and loads work in many caches', async (t) => {
+test('10,000 handles share one table', async (t) => {
   const client = await connect(t, await sharedFleet(1))
   await client.set('row', rowOf(1))
   await readOften(client)
   const { bytes } = client.stats().hotValues
   await Promise.all(Array.from({ length: 10_000 }, () => client.cache('default').get('row')))
   t.strictSame(client.stats().hotValues, { served: 10_002, entries: 1, bytes })
-  let loads = 0
-  const load = async () => void loads++
-  const caches = Array.from({ length: idleCachesMax + 2 }, (_, at) => client.cache(`cache-${at}`))
-  for (const round of [1, 2]) {
-    await Promise.all(caches.flatMap((cache) => [cache.getOrSet('a', load), cache.getOrSet('a', load)]))
-    t.equal(loads, round * caches.length)
-  }
+})
+
+test('a client keeps the empty maps of only some caches, and still shares the loads of the others', async (t) => {
+  const loads = new Loads(systemRuntime)
+  const keys = Array.from({ length: 3 * idleCachesMax }, (_, at) => ({ cache: `cache-${at}`, key: 'a' }))
+  const before = queryObjects(InFlightMap)
+  const readers = keys.map((key) => loads.enter(key))
+  for (const reader of readers) loads.leave(reader)
+  t.equal(queryObjects(InFlightMap) - before, idleCachesMax)
+  const again = keys.map((key) => loads.enter(key))
+  t.ok(keys.every((key, at) => loads.enter(key).readers === again[at].readers))
 })
 
 test('a restored backup replaces a hot value', async (t) => {

@@ -28,15 +28,17 @@ export interface HotValueStats {
   readonly bytes: number
 }
 
-/** Decides which values are worth a template. The simulator lowers both numbers, because its values are small. */
+/** Decides which values are worth a template. The simulator lowers these numbers, because its values are small. */
 export interface Admission {
   /** A smaller value is parsed about as fast as it is looked up and copied. */
   readonly bytesMin: number
   /** The number of reads after which a value is hot. Making its template costs about as much as one more read. */
   readonly reads: number
+  /** After a value has changed before it was served `reads` times, its key is passed over this often when it is hot. */
+  readonly skips: number
 }
 
-export const defaultAdmission: Admission = { bytesMin: 256, reads: 8 }
+export const defaultAdmission: Admission = { bytesMin: 256, reads: 8, skips: 16 }
 /** The largest share of the budget that one value may take. */
 export const hotValueShareMax = 1 / 4
 /** The search for room ends after it has met this many values that are still in use. */
@@ -54,6 +56,7 @@ interface HotValue extends ValueOrigin, Sized {
   index: number
   /** The time of the latest read, on a clock that counts the client's reads. */
   readAt: number
+  served: number
 }
 
 export class HotValues {
@@ -108,12 +111,14 @@ export class HotValues {
     this.#now++
     if (kept === undefined) return this.#admit(outcome, command)
     if (outcome.type === 'miss' || outcome.version !== kept.version) {
+      if (kept.served < this.#admission.reads) this.#sightings?.skip(kept.key, this.#admission.skips)
       this.#drop(kept)
       return this.#admit(outcome, command)
     }
     kept.readAt = this.#now
     if (isUnchanged(outcome)) {
       this.#served++
+      kept.served++
       return withTemplate(outcome, kept.template)
     }
     // The reply to a hedged read changes nothing. After a reconnection or a failover, the value needs a new origin.
@@ -131,7 +136,8 @@ export class HotValues {
     if (bytes < this.#admission.bytesMin || bytes > this.#bytesMax * hotValueShareMax) return hit
     this.#sightings ??= new Sightings(this.#admission.reads)
     const firstReadAt = this.#sightings.note(hit.version, bytes, this.#now)
-    if (firstReadAt === undefined) return hit
+    if (firstReadAt === undefined || !isSharedType(unmarkedType(hit.contentType)) || this.#sightings.skips(command.key))
+      return hit
     const room = Math.min(usualExpansionMax * (entryBytes + bytes), this.#bytesMax * hotValueShareMax)
     if (!this.#makeRoom(room, firstReadAt)) return hit
     const kept = this.#keep(hit, command, firstReadAt)
@@ -153,7 +159,17 @@ export class HotValues {
     const bytes = entryBytes + bytesOf(cache) + bytesOf(key) + sized.bytes
     if (!this.#makeRoom(bytes, firstReadAt)) return undefined
     const index = this.#all.length
-    const value = { cache, key: lastingKeyOf(key), version, stream, template, bytes, index, readAt: this.#now }
+    const value = {
+      cache,
+      key: lastingKeyOf(key),
+      version,
+      stream,
+      template,
+      bytes,
+      index,
+      readAt: this.#now,
+      served: 0,
+    }
     const values = this.#byCache.get(cache) ?? new Map<string, HotValue>()
     this.#byCache.set(cache, values.set(value.key, value))
     this.#all.push(value)
@@ -163,10 +179,9 @@ export class HotValues {
 
   /** Returns undefined also for a value that cannot be decoded. The caller's own decoder then reports the error. */
   #templateOf({ value, contentType }: Hit): Sized | undefined {
-    const type = unmarkedType(contentType)
-    if (!this.isOn || !isSharedType(type)) return undefined
+    if (!this.isOn) return undefined
     try {
-      return templateOf(decode(value, type), this.#shapes, this.#bytesMax * hotValueShareMax)
+      return templateOf(decode(value, unmarkedType(contentType)), this.#shapes, this.#bytesMax * hotValueShareMax)
     } catch {
       return undefined
     }

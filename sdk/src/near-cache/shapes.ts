@@ -22,7 +22,7 @@ export const copiesBeforeCompiling = 128
 export const compiledShapesMax = 512
 /** The most shapes that new templates can share. Beyond it, the list starts again. */
 export const sharedShapesMax = 2_048
-/** An object with more fields, or with longer names in all, is usually a dictionary. It is always copied by the loop. */
+/** An object with more fields, or with longer names in all, rarely repeats. It is always copied by the loop. */
 export const shapeFieldsMax = 64
 export const shapeCharsMax = 1_024
 

@@ -6,6 +6,7 @@
  * zero, as in the algorithm of Misra and Gries (1982). So values that are rarely read erase each other.
  */
 import type { Version } from '../protocol/index.ts'
+import { hash32 } from '../ring/index.ts'
 
 /** A value that has been postponed needs this many further reads. */
 export const readsAfterRefusal = 248
@@ -16,6 +17,8 @@ export class Sightings {
   readonly #fingerprints = new Int32Array(2 ** slotBits)
   readonly #missingReads = new Uint8Array(2 ** slotBits)
   readonly #firstReadAt = new Float64Array(2 ** slotBits)
+  /** For each hash of a key, how often its values are still passed over. */
+  readonly #skips = new Uint8Array(2 ** slotBits)
   /** The slot of the latest value that has been noted. */
   #slot = 0
   readonly #reads: number
@@ -47,8 +50,25 @@ export class Sightings {
     return undefined
   }
 
+  /** Passes over the next `times` values of a key that become hot, because its values change too soon. */
+  skip(key: string, times: number): void {
+    this.#skips[slotOfKey(key)] = times
+  }
+
+  /** Returns whether to pass over a value that has just become hot, and counts that. */
+  skips(key: string): boolean {
+    const slot = slotOfKey(key)
+    const left = this.#skips[slot] as number
+    if (left > 0) this.#skips[slot] = left - 1
+    return left > 0
+  }
+
   /** Postpones the value that has just become hot, because the work of making its template was wasted. */
   postpone(): void {
     this.#missingReads[this.#slot] = readsAfterRefusal
   }
+}
+
+function slotOfKey(key: string): number {
+  return hash32(key, 0) >>> (32 - slotBits)
 }

@@ -7,16 +7,21 @@ import type { Copyable, Fields, Shape, Shapes } from './shapes.ts'
 
 /** A value that is nested more deeply gets no template. */
 export const templateDepthMax = 64
+/** V8 keeps an object with this many fields as a hash table, which is slower to spread than to parse. */
+export const dictionaryFieldsMin = 128
+/** V8 keeps fields with such names as the elements of a sparse array, which is slower to copy than to parse. */
+const indexName = /^(0|[1-9]\d*)$/
 
 /** The sizes on V8's heap, with pointers of 8 bytes. An object and an array include their template. */
 const slotBytes = 8
 const objectBytes = 64
-const arrayBytes = 80
+const arrayBytes = 104
 const boxBytes = 16
 const dateBytes = 48
-/** The costs of a shape and of each name beyond its characters, also in V8's hidden classes or dictionaries. */
+/** The costs of a shape and of each name beyond its characters, also in V8's hidden classes. */
 const shapeBytes = 192
 const nameBytes = 96
+const dictionaryNameBytes = 16
 
 class ObjectTemplate implements Copyable {
   readonly shape: Shape
@@ -30,6 +35,25 @@ class ObjectTemplate implements Copyable {
   copy(): object {
     const { compiled } = this.shape
     return compiled === undefined ? this.shape.copyByLoop(this.fields) : compiled(this.fields)
+  }
+}
+
+class DictionaryTemplate implements Copyable {
+  readonly names: readonly string[]
+  readonly members: Copyable
+
+  constructor(names: readonly string[], members: Copyable) {
+    this.names = names
+    this.members = members
+  }
+
+  copy(): object {
+    const { names } = this
+    const members = this.members.copy() as unknown[]
+    // Without a prototype, an object starts as a hash table, and no assignment can reach a setter.
+    const copy = Object.create(null)
+    for (let at = 0; at < names.length; at++) copy[names[at] as string] = members[at]
+    return Object.setPrototypeOf(copy, Object.prototype)
   }
 }
 
@@ -83,7 +107,8 @@ export interface Sized {
 
 /**
  * Turns a freshly decoded value into a template, which reuses its objects and arrays. Returns undefined if the value
- * has a member of another kind, is too deep, or would take more than `bytesMax`.
+ * has a member of another kind or a field that is named by an integer, is too deep, or would take more than
+ * `bytesMax`.
  */
 export function templateOf(value: unknown, shapes: Shapes, bytesMax: number): Sized | undefined {
   const builder = new Builder(shapes, bytesMax)
@@ -144,6 +169,13 @@ class Builder {
 
   #objectOf(fields: Record<string, unknown>, depth: number): Copyable | undefined {
     const names = Object.keys(fields)
+    // Such a name always comes first.
+    if (indexName.test(names[0] ?? '')) return undefined
+    if (names.length >= dictionaryFieldsMin) {
+      for (const name of names) this.bytes += dictionaryNameBytes + bytesOf(name)
+      const members = this.#templateOf(Object.values(fields), depth)
+      return members && new DictionaryTemplate(names, members)
+    }
     const nested: string[] = []
     this.bytes += objectBytes + slotBytes * names.length
     for (const name of names) {

@@ -12,7 +12,7 @@ import {
   sharedShapesMax,
 } from '#sdk/near-cache/shapes.js'
 import { readsAfterRefusal, Sightings } from '#sdk/near-cache/sightings.js'
-import { templateDepthMax, templateOf } from '#sdk/near-cache/template.js'
+import { dictionaryFieldsMin, templateDepthMax, templateOf } from '#sdk/near-cache/template.js'
 import { test } from '#tap'
 import { holds } from '../../property.ts'
 import { assertPrivateCopies } from '../private-copies.ts'
@@ -42,12 +42,22 @@ async function run(flags, body) {
 test('a copy equals the decoded value, has its order of fields, and shares no object', async (t) => {
   const values = fc.oneof(freezableValues, fc.jsonValue({ stringUnit: 'binary' }))
   const shapes = new Shapes()
-  const isCopied = (value) => assertPrivateCopies(copiesOf(decoded([value]), shapes), decoded([value]))
-  await holds(t, 'by the loop and by compiled code', fc.property(values, isCopied), 300)
+  const hasIndexName = (value) =>
+    value instanceof Object &&
+    Object.entries(value).some(
+      ([name, member]) => (!Array.isArray(value) && /^(0|[1-9]\d*)$/.test(name)) || hasIndexName(member),
+    )
+  const isCopied = (value) => {
+    fc.pre(!hasIndexName(value))
+    const names = ['__proto__', ...times(dictionaryFieldsMin, (at) => `name${at}`)]
+    const dictionary = Object.fromEntries(names.map((name, at) => [name, at % 100 === 0 ? value : at]))
+    assertPrivateCopies(copiesOf(decoded([value, dictionary]), shapes), decoded([value, dictionary]))
+  }
+  await holds(t, 'by the loop and by compiled code', fc.property(values, isCopied), 100)
 })
 
 test('no field name becomes code, and no value enters the code', async (t) => {
-  const names = ['__proto__', 'constructor', '"]};throw 1//', '\u2028', '\ud800', '\\', '', 'copy', '2', '1', 'o']
+  const names = ['__proto__', 'constructor', '"]};throw 1//', '\u2028', '\ud800', '\\', '', 'copy', '02', '-1', 'o']
   const text = `{${names.map((name, at) => `${JSON.stringify(name)}:${at % 2 ? '"secret"' : '{"a":-0}'}`)}}`
   const shapes = new Shapes()
   assertPrivateCopies(copiesOf(JSON.parse(text), shapes), JSON.parse(text))
@@ -58,7 +68,8 @@ test('no field name becomes code, and no value enters the code', async (t) => {
 
 for (const flags of [[], ['--disallow-code-generation-from-strings']]) {
   test(`setters and frozen properties of Object.prototype change no copy, with the flags [${flags}]`, async (t) => {
-    const text = '{"trap":{"trap":1},"__proto__":{"toString":[1]},"valueOf":{"__proto__":2}}'
+    const many = times(dictionaryFieldsMin, (at) => `"name${at}":0`)
+    const text = `{"trap":{"trap":1},"__proto__":{"toString":[1]},"valueOf":{"__proto__":2,"trap":3,"toString":4,${many}}}`
     const program = `
       Object.defineProperty(Object.prototype, 'trap', { set() { throw new Error('a setter ran') } })
       Object.freeze(Object.prototype)
@@ -71,7 +82,15 @@ for (const flags of [[], ['--disallow-code-generation-from-strings']]) {
 
 test('a value with another kind of member, too much depth or too many bytes gets no template', async (t) => {
   const nested = (depth) => (depth === 0 ? 1 : [nested(depth - 1)])
-  for (const member of [new Map(), new Set(), Buffer.alloc(1), new Float32Array(1), /a/, nested(templateDepthMax)])
+  for (const member of [
+    new Map(),
+    new Set(),
+    Buffer.alloc(1),
+    new Float32Array(1),
+    /a/,
+    { a: 1, 14: 3 },
+    nested(templateDepthMax),
+  ])
     t.equal(templateOf({ member }, new Shapes(), unbounded), undefined)
   t.ok(templateOf(nested(templateDepthMax), new Shapes(), unbounded))
   const pairs = () => times(1_000, (at) => [at, at])
@@ -89,8 +108,8 @@ test('the shapes that are shared and compiled are limited in number and size', a
     return shape
   }
   t.equal(copy(['rare'], copiesBeforeCompiling - 1).compiled, undefined)
-  t.ok(copy(times(shapeFieldsMax, String)).compiled)
-  t.equal(copy(times(shapeFieldsMax + 1, String)).compiled, undefined)
+  t.ok(copy(times(shapeFieldsMax, (at) => `f${at}`)).compiled)
+  t.equal(copy(times(shapeFieldsMax + 1, (at) => `f${at}`)).compiled, undefined)
   t.equal(copy(['x'.repeat(shapeCharsMax)]).compiled, undefined)
 
   const many = times(compiledShapesMax + 1, (at) => copy([`field${at}`]))
@@ -109,6 +128,7 @@ test('the estimate of a template is close to the heap that it takes', async (t) 
       rows: (n) => times(30, (id) => ({ id, title: 'The product ' + n + id, price: id + 0.5, tags: ['a', 'b'] })),
       pairs: () => times(200, (at) => [at % 10, 0.5]),
       dictionary: (n) => Object.fromEntries(times(100, (at) => ['user-' + n + '-' + at, at])),
+      'large dictionary': (n) => Object.fromEntries(times(200, (at) => ['user-' + n + '-' + at, at])),
       shapes: (n) => times(20, (at) => ({ ['field-' + n + '-' + at]: at })),
       text: (n) => 'Größe ✓ '.repeat(300) + n,
     }

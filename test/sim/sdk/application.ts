@@ -66,7 +66,9 @@ export class Application {
     const settings = settingsOf({ nodes: world.seedNames.map(clientUrlOf), awakeUs: 0, ...options })
     this.engine = new Engine(settings, { runtime, openConnection: (given) => openConnection(given, host) })
     if (isEager)
-      Object.assign(this.engine, { hot: new HotValues(settings.hotValuesBytesMax, { bytesMin: 0, reads: 2 }) })
+      Object.assign(this.engine, {
+        hot: new HotValues(settings.hotValuesBytesMax, { bytesMin: 0, reads: 2, skips: 0 }),
+      })
     this.state = clientStateOf(this.engine)
     this.cache = new Cache(this.state, settings.cache, { nearCache: settings.nearCache })
   }

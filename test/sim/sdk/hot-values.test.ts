@@ -22,6 +22,12 @@ async function warm({ cache }, ...keys) {
   for (let read = 0; read < defaultAdmission.reads; read++) await cache.getMany(keys)
 }
 
+/** Reads a key until its value is served as a hot value, however often the key has changed. */
+async function heat(client, key) {
+  for (let left = 2 + defaultAdmission.skips; (await servedIn(client, () => warm(client, key))) === 0; left--)
+    assert.ok(left > 0, 'the value never becomes hot')
+}
+
 /** Returns how many reads of `work` the client's hot values have served. */
 async function servedIn(client, work) {
   const before = statsOf(client).served
@@ -80,6 +86,21 @@ test('hot values', async (t) => {
       t.strictSame([await client.cache.get('text'), statsOf(client).served], [padding, 1])
     })
 
+    await scenario(
+      'a key that changes soon after it has become hot rarely gets a template',
+      async (t, client, plain) => {
+        const rounds = 2 * (defaultAdmission.skips + 1)
+        for (let round = 0; round < rounds; round++) {
+          await plain.set('row', rowOf(round))
+          await warm(client, 'row')
+          await client.cache.get('row')
+        }
+        t.equal(statsOf(client).served, 2)
+        await plain.set('row', rowOf(rounds))
+        await t.resolves(heat(client, 'row'), 'a value that stays becomes hot again')
+      },
+    )
+
     const budget = { hotValuesBytesMax: 20_000 }
     await scenario(
       'a full table keeps its values while they are read, and then takes a new working set',
@@ -128,7 +149,7 @@ test('hot values', async (t) => {
         const clients = [client, await connect()]
         const loadsFor = async (result) => {
           await plain.set('row', rowOf(0))
-          for (const each of clients) await warm(each, 'row')
+          for (const each of clients) await heat(each, 'row')
           await plain.delete('row')
           let loads = 0
           const load = () => time.sleep(20).then(() => ++loads && result)
@@ -158,55 +179,61 @@ test('hot values', async (t) => {
       const tagged = { tags: ['rows'] }
       for (const invalidate of [() => plain.delete('row'), () => plain.invalidateTag('rows')]) {
         await plain.set('row', rowOf(0), tagged)
-        await warm(client, 'row')
+        await heat(client, 'row')
         await invalidate()
         await client.cache.getOrSet('row', () => invalidate().then(() => rowOf(1)), tagged)
         t.equal(await plain.get('row'), undefined)
       }
     })
 
-    await scenario('every read equals a plain one, whatever callers and writers do', async (t, client, plain) => {
-      const stale = { ttlMs: 400, staleMs: 400 }
-      const writes = {
-        set: (cache, value) => cache.set('key', value, { tags: ['tag'] }),
-        expiring: (cache, value) => cache.set('key', value, { ttlMs: 400 }),
-        stale: (cache, value) => cache.set('key', value, stale),
-        text: (cache, value) => cache.set('key', padding + value.length),
-        setMany: (cache, value) => cache.setMany([['key', value]]),
-        update: (cache, value) => cache.update('key', () => value),
-        refresh: (cache, value) => cache.refresh('key', () => value, stale),
-        markStale: (cache) => cache.markStale('key'),
-        touch: (cache) => cache.touch('key', { ttlMs: 400 }),
-        take: (cache) => cache.take('key'),
-        delete: (cache) => cache.delete('key'),
-        invalidateTag: (cache) => cache.invalidateTag('tag'),
-        increment: (cache) => cache.delete('key').then(() => cache.increment('key')),
-        wait: () => time.sleep(400),
-      }
-      const values = fc.oneof({ arbitrary: freezableValues, weight: 3 }, { arbitrary: typedValues, weight: 1 })
-      const steps = fc.array(fc.tuple(fc.constantFrom(...Object.keys(writes)), values, fc.boolean()), { maxLength: 6 })
-      const seen = new Set()
-      const readsAlike = async (steps) => {
-        for (const [write, value, isOwn] of steps) {
-          await writes[write](isOwn ? client.cache : plain, [value, padding])
-          // No entry expires between the reads that are compared.
-          const { ttlMs = Number.POSITIVE_INFINITY } = (await plain.getEntry('key')) ?? {}
-          if (ttlMs < 100) await time.sleep(100)
-          for (let round = 0; round < 6; round++) {
-            const [expected, one, [other]] = await Promise.all([
-              plain.get('key'),
-              client.cache.get('key'),
-              client.cache.getMany(['key']),
-            ])
-            const loaded = expected === undefined ? [] : [await client.cache.getOrSet('key', () => assert.fail())]
-            assertPrivateCopies([one, other, ...loaded], expected, seen)
-            damage([one, other, ...loaded])
+    await scenario(
+      'every read equals a plain one, whatever callers and writers do',
+      async (t, client, plain) => {
+        const stale = { ttlMs: 400, staleMs: 400 }
+        const writes = {
+          set: (cache, value) => cache.set('key', value, { tags: ['tag'] }),
+          expiring: (cache, value) => cache.set('key', value, { ttlMs: 400 }),
+          stale: (cache, value) => cache.set('key', value, stale),
+          text: (cache, value) => cache.set('key', padding + value.length),
+          setMany: (cache, value) => cache.setMany([['key', value]]),
+          update: (cache, value) => cache.update('key', () => value),
+          refresh: (cache, value) => cache.refresh('key', () => value, stale),
+          markStale: (cache) => cache.markStale('key'),
+          touch: (cache) => cache.touch('key', { ttlMs: 400 }),
+          take: (cache) => cache.take('key'),
+          delete: (cache) => cache.delete('key'),
+          invalidateTag: (cache) => cache.invalidateTag('tag'),
+          increment: (cache) => cache.delete('key').then(() => cache.increment('key')),
+          wait: () => time.sleep(400),
+        }
+        const values = fc.oneof({ arbitrary: freezableValues, weight: 3 }, { arbitrary: typedValues, weight: 1 })
+        const steps = fc.array(fc.tuple(fc.constantFrom(...Object.keys(writes)), values, fc.boolean()), {
+          maxLength: 6,
+        })
+        const seen = new Set()
+        const readsAlike = async (steps) => {
+          for (const [write, value, isOwn] of steps) {
+            await writes[write](isOwn ? client.cache : plain, [value, padding])
+            // No entry expires between the reads that are compared.
+            const { ttlMs = Number.POSITIVE_INFINITY } = (await plain.getEntry('key')) ?? {}
+            if (ttlMs < 100) await time.sleep(100)
+            for (let round = 0; round < 6; round++) {
+              const [expected, one, [other]] = await Promise.all([
+                plain.get('key'),
+                client.cache.get('key'),
+                client.cache.getMany(['key']),
+              ])
+              const loaded = expected === undefined ? [] : [await client.cache.getOrSet('key', () => assert.fail())]
+              assertPrivateCopies([one, other, ...loaded], expected, seen)
+              damage([one, other, ...loaded])
+            }
           }
         }
-      }
-      await holds(t, 'it has the same fields and objects of its own', fc.property(steps, readsAlike), 60)
-      t.ok(statsOf(client).served > 300)
-    })
+        await holds(t, 'it has the same fields and objects of its own', fc.property(steps, readsAlike), 60)
+        t.ok(statsOf(client).served > 300)
+      },
+      { isEager: true },
+    )
 
     await scenario('a stale hot value is served by getOrSet, and missed by get', async (t, client, plain) => {
       const options = { ttlMs: 500, staleMs: 60_000 }
