@@ -238,6 +238,20 @@ test('a store for Express rejects its calls until it has a limiter or a prefix',
   t.strictSame([...node.numbers], [['rate-limit:3/300000:ada', 2]])
 })
 
+test('registrations of @fastify/rate-limit around one route count it apart, and the first keeps its keys', async (t) => {
+  const { client, time, node } = await virtualClient()
+  const routeInfo = { method: 'POST', url: '/login' }
+  for (const [max, prefix] of [[1, 'own:'], [100], [3]] as const) {
+    const store = new (fastifyRateLimitStore(client, { prefix }))({ max, timeWindow: windowMs }).child({ routeInfo })
+    await time.until(promisify((done) => store.incr('ada', done, windowMs, limit))())
+  }
+  t.strictSame(Object.fromEntries(node.numbers), {
+    'own:POST/login-ada': 1,
+    'rate-limit:POST/login-ada': 1,
+    'rate-limit:global:3/300000:POST/login-ada': 1,
+  })
+})
+
 test('beyond `localIdsMax`, the least recently used ID is forgotten', async (t) => {
   const limits = new LocalLimits(systemRuntime, defaultLimits)
   const window = { count: 1, unshared: 1, expiresAt: limits.now() + windowMs }
