@@ -108,7 +108,8 @@ export interface UnstorageDriver {
  * `ttlMs` can then replace `ttl`, and with `failOpen`, the driver prints one warning for each kind of failure.
  *
  * Without `cache` and `nodes`, it throws RINGHOLD_BAD_OPTION if RINGHOLD_NODES is set but RINGHOLD_UNSTORAGE_NAME is
- * missing or invalid. In a build or a development server, only its calls reject.
+ * missing or invalid. In Nitro's builds, in the development server of Nuxt or Nitro 2, and with NODE_ENV=development,
+ * only its calls reject.
  */
 export function ringholdDriver(options: UnstorageOptions = {}): UnstorageDriver {
   const { base, ttl, version, driver: _, ...connection } = checkedDriverOptions(options)
@@ -241,9 +242,9 @@ function checkNameOfServer(name: string): void {
  * there too. It defines that global wherever it loads the configuration, which a built server never does.
  */
 function isBuildOrDevelopment(): boolean {
-  return (
-    'defineNitroConfig' in globalThis || hasVariable('NITRO_DEV_WORKER_ID') || process.env.NODE_ENV === 'development'
-  )
+  // Nitro 3 prerenders in a worker thread, where it registers its application under that name.
+  const isBuild = 'defineNitroConfig' in globalThis || 'prerender' in Object(Reflect.get(globalThis, '__nitro__'))
+  return isBuild || hasVariable('NITRO_DEV_WORKER_ID') || process.env.NODE_ENV === 'development'
 }
 
 /** Returns the key prefix for the `base` option, with colons in place of slashes as in all of unstorage's keys. */

@@ -84,10 +84,12 @@ test('with RINGHOLD_NODES and no valid name, the driver throws at once, except i
     Object.assign(process.env, { RINGHOLD_NODES: '', RINGHOLD_UNSTORAGE_NAME: name })
     t.doesNotThrow(create)
     process.env.RINGHOLD_NODES = RINGHOLD_NODES
+    Reflect.set(globalThis, '__nitro__', { default: {} })
     t.throws(create, error)
     const signs = [
       [globalThis, 'defineNitroConfig', () => {}],
       [process.env, 'NITRO_DEV_WORKER_ID', '1'],
+      [globalThis, '__nitro__', { prerender: {} }],
       [process.env, 'NODE_ENV', 'development'],
     ] as const
     for (const [holder, key, value] of signs) {
