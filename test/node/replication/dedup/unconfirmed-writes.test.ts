@@ -1,4 +1,6 @@
 /** Tests the retry of an increment that reached no replica before its coordinator was cut off. */
+import { watermarkKeptMs } from '#node/replication/dedup/sequence-watermarks.js'
+import { UnconfirmedWrites } from '#node/replication/dedup/unconfirmed-writes.js'
 import { NodeCommand } from '#node/replication/node-command.js'
 import { test } from '#tap'
 import { fleet, textOf } from '../three-nodes.ts'
@@ -46,4 +48,26 @@ test('a replica that has taken over does not count a late write that its value l
   b.execute(increment(1))
   net.run(1_000)
   t.equal(textOf(b.get(key).answer), '2')
+})
+
+test('a node that keeps being cut off forgets each unconfirmed write by its own age', async (t) => {
+  const context = { now: 0, store: { version: () => 2 } }
+  const unconfirmed = new UnconfirmedWrites(context)
+  const locationOf = (number: number) => NodeCommand.of({ type: 'get', cache: 'default', key: Buffer.of(number) })
+  const add = (number: number) =>
+    unconfirmed.add({ location: locationOf(number), change: { version: 1 }, dedupNumber: number })
+  add(1)
+  add(2)
+  unconfirmed.checkKey(locationOf(1))
+  context.now = watermarkKeptMs - 1
+  add(3)
+  unconfirmed.tick()
+  t.ok(unconfirmed.isOverwritten(1))
+  context.now++
+  unconfirmed.tick()
+  for (const number of [2, 3]) unconfirmed.checkKey(locationOf(number))
+  t.strictSame(
+    [1, 2, 3].filter((number) => unconfirmed.isOverwritten(number)),
+    [3],
+  )
 })

@@ -17,14 +17,16 @@ import { watermarkKeptMs } from './sequence-watermarks.ts'
 interface KeyWrites {
   version: Version
   readonly numbers: number[]
+  /** When the last of them was added. */
+  at: number
 }
 
 export class UnconfirmedWrites {
   readonly #context: ReplicationContext
-  /** The keys that this node has not written again since. */
+  /** The keys that this node has not written again since, oldest first. */
   readonly #keys = new Map<string, KeyWrites>()
-  readonly #overwritten = new Set<number>()
-  #addedAt = 0
+  /** The entry numbers of the overwritten writes, each with the time at which that was found, oldest first. */
+  readonly #overwritten = new Map<number, { readonly at: number }>()
 
   constructor(context: ReplicationContext) {
     this.#context = context
@@ -32,11 +34,12 @@ export class UnconfirmedWrites {
 
   add({ location, change, dedupNumber }: Write): void {
     const key = keyReferenceText(location)
-    const writes: KeyWrites = this.#keys.get(key) ?? { version: 0, numbers: [] }
+    const writes: KeyWrites = this.#keys.get(key) ?? { version: 0, numbers: [], at: 0 }
+    this.#keys.delete(key)
     this.#keys.set(key, writes)
     writes.version = Math.max(writes.version, change.version)
     if (dedupNumber !== 0) writes.numbers.push(dedupNumber)
-    this.#addedAt = this.#context.now
+    writes.at = this.#context.now
   }
 
   /** Checks, before this node writes a key again, whether another node has overwritten its unconfirmed writes. */
@@ -48,7 +51,7 @@ export class UnconfirmedWrites {
     if (writes === undefined) return
     this.#keys.delete(key)
     if ((store.version(command, now) ?? 0) <= writes.version) return
-    for (const number of writes.numbers) this.#overwritten.add(number)
+    for (const number of writes.numbers) this.#overwritten.set(number, { at: now })
   }
 
   /** Returns whether the write with this entry number may have been overwritten by a value that does not include it. */
@@ -58,8 +61,16 @@ export class UnconfirmedWrites {
 
   /** Forgets the writes once they are so old that their retries are refused anyway (coverage.ts). */
   tick(): void {
-    if (this.#keys.size + this.#overwritten.size === 0 || this.#context.now - this.#addedAt < watermarkKeptMs) return
-    this.#keys.clear()
-    this.#overwritten.clear()
+    if (this.#keys.size + this.#overwritten.size === 0) return
+    const time = this.#context.now - watermarkKeptMs
+    forgetUntil(this.#keys, time)
+    forgetUntil(this.#overwritten, time)
+  }
+}
+
+function forgetUntil<Key>(oldestFirst: Map<Key, { readonly at: number }>, time: number): void {
+  for (const [key, { at }] of oldestFirst) {
+    if (at > time) return
+    oldestFirst.delete(key)
   }
 }
