@@ -48,7 +48,8 @@ const never = Number.NEGATIVE_INFINITY
  *      isSilent               requestIsSlow           a message, clearSilent             stateOf
  *      probedAt, reportedAt   probe                   nothing                            probe
  *      unresponsiveUntil      probesFailed            a message, its time                stateOf, hasStopped,
- *      admitsWrite crashedUntil           refusalConfirmed        a message, its time                hasStopped
+ *                                                                                        admitsWrite
+ *      crashedUntil           refusalConfirmed        a message, its time                hasStopped
  *
  *      Do this node's requests reach the peer?
  *      roundTripAt            a prompt reply          nothing                            hasRoundTripSince
