@@ -215,6 +215,8 @@ test('with round trips of 10 to 30 ms, a busy key completes calls, and its limit
   })
   const later = (await run.time.until(flood)).filter(({ startedMs }) => startedMs >= 4_000)
   t.equal(later.filter(({ value }) => value?.allowed).length, 0)
+  // The bucket in the process would be empty by now, and deny too.
+  t.equal(later.filter(({ value }) => value?.reason === 'unreachable').length, 0, 'the process decides no call')
   const completed = later.filter(({ value }) => value?.retryAfterMs === 60_000).length
   t.ok(completed >= 150, `${completed} calls completed in 6 s`)
   checkNotBlamed(t, run)
@@ -350,7 +352,7 @@ for (const losses of [0, 1]) {
   })
 }
 
-test('with failOpen, a flooded limiter allows for one timeout after a failed attempt, and then denies', async (t) => {
+test('with failOpen, a flooded limiter fails open for one timeout after a failed attempt, and then denies', async (t) => {
   const run = await withShortBatches({ failOpen: true })
   const limiter = run.client.limiter('api', { limit: 100, periodMs: windowMs })
   run.time.after(4_000, () => Object.assign(run.node, { losses: 1 }))
@@ -359,6 +361,7 @@ test('with failOpen, a flooded limiter allows for one timeout after a failed att
     calls.filter(({ startedMs, tookMs }) => startedMs + tookMs >= fromMs && startedMs + tookMs < toMs)
   t.equal(endedIn(4_050, 6_000).filter(({ value }) => value?.retryAfterMs === 1_000).length, 0)
   t.equal(endedIn(6_100, 11_000).filter(({ value }) => value?.allowed).length, 0)
+  t.equal(endedIn(6_100, 11_000).filter(({ value }) => value?.reason === 'unreachable').length, 0)
   t.ok(endedIn(6_100, 11_000).length > 300)
 })
 
