@@ -9,6 +9,8 @@ import { plural } from './output/format.ts'
 
 /** The length of the start that a shortened key keeps, as in the SDK's long-key.ts, which browsers cannot import. */
 const keptBytes = 447
+/** The start ends with a whole character, so it can be up to three bytes shorter. */
+const keptBytesMin = keptBytes - 3
 const hashSuffix = /#[0-9a-f]{64}$/
 const encoder = new TextEncoder()
 
@@ -42,7 +44,8 @@ export class KeyPattern {
     const start = shortenedStartIn(listed)
     if (start === undefined) return this.matches(listed) ? 'match' : 'mismatch'
     const elements = this.#elements
-    if (listed === this.prefix || (elements.at(-1) === '*' && this.matches(start))) return 'match'
+    const isNamed = listed === this.prefix && this.matches(listed)
+    if (isNamed || (elements.at(-1) === '*' && this.matches(start))) return 'match'
     // The rest of the key can satisfy all that follows the first `*`, but only the start can satisfy what precedes it.
     const characters = [...start]
     const star = elements.indexOf('*')
@@ -88,12 +91,18 @@ export function keptStartOf(text: string): string {
   return text.slice(0, encoder.encodeInto(text, new Uint8Array(keptBytes)).read)
 }
 
-/** Returns the true start of a shortened key, or undefined for any other key. The start ends with a whole character. */
+/** Returns whether nodes would compare a part of a prefix with the `#` and the hash of a shortened key. */
+export function reachesHash(prefix: string): boolean {
+  const bytes = encoder.encode(prefix)
+  return bytes.length > keptBytes || bytes.includes('#'.charCodeAt(0), keptBytesMin)
+}
+
+/** Returns the true start of a shortened key, or undefined for any other key. */
 function shortenedStartIn(listed: string): string | undefined {
   const start = listed.replace(hashSuffix, '')
   if (start === listed) return undefined
   const bytes = encoder.encode(start).length
-  return bytes <= keptBytes && bytes > keptBytes - 4 ? start : undefined
+  return bytes <= keptBytes && bytes >= keptBytesMin ? start : undefined
 }
 
 /** Returns the warning for a `--prefix` that no key has, if it looks like a pattern, and otherwise undefined. */

@@ -47,6 +47,8 @@ test('a shortened key is judged by its start, and never by its hash', async (t) 
       '*draft*',
       `${key.slice(0, 448)}*`,
       `${listed.slice(0, 449)}*`,
+      `${listed}*:final`,
+      `${listed}?`,
       key,
     ],
   }

@@ -8,7 +8,14 @@ import type { Context, Shell } from '../context.ts'
 import { keyTypeOf } from '../fleet/key-type.ts'
 import { readStale, type StaleEntry, staleCheckMs, stateLabels } from '../fleet/stale-entries.ts'
 import { inspectCache } from '../fleet/with-cache.ts'
-import { KeyPattern, skippedText, unmatchedPrefixWarning } from '../key-pattern.ts'
+import {
+  KeyPattern,
+  keptStartOf,
+  patternOfPrefix,
+  reachesHash,
+  skippedText,
+  unmatchedPrefixWarning,
+} from '../key-pattern.ts'
 import { BatchedOutput } from '../output/batched-output.ts'
 import { isTerminal } from '../output/escaping.ts'
 import { jsonLine, type Report } from '../output/report.ts'
@@ -142,7 +149,7 @@ export async function listKeys(context: Context, search: Search): Promise<Report
     await warnOfStale(context, target, search)
   })
   if (skipped > 0) context.warn(skippedText(skipped))
-  if (isEmpty && pattern === undefined) context.warn(unmatchedPrefixWarning(search.prefix))
+  else if (isEmpty && pattern === undefined) context.warn(unmatchedPrefixWarning(search.prefix))
   const isExact = pattern !== undefined && skipped === 0 && new KeyPattern(pattern).isLiteral
   return isEmpty && isExact
     ? { note: 'No key has exactly this name. To search by prefix, end the pattern with *.' }
@@ -155,14 +162,14 @@ export async function countKeys(context: Context, search: Search): Promise<Repor
   let skipped = 0
   const count = await inspectCache(context, cache, async (target) => {
     let matches = 0
-    if (pattern === undefined && !search.stale)
+    if (pattern === undefined && !search.stale && !reachesHash(prefix ?? ''))
       matches = await target.count({ prefix, timeoutMs: context.explicitTimeoutMs })
     else for await (const _key of matchingKeys(target, search, { onUnknown: () => skipped++ })) matches++
     await warnOfStale(context, target, search)
     return matches
   })
-  if (count === 0 && pattern === undefined) context.warn(unmatchedPrefixWarning(prefix))
   if (skipped > 0) context.warn(skippedText(skipped))
+  else if (count === 0 && pattern === undefined) context.warn(unmatchedPrefixWarning(prefix))
   return { document: { cache, prefix, pattern, count, ...(skipped > 0 && { skipped }) }, text: String(count) }
 }
 
@@ -187,20 +194,23 @@ async function warnOfStale(context: Context, target: Cache, search: Search): Pro
 }
 
 /** Yields the keys that have the prefix and match the pattern. Nodes filter by prefix, and the CLI does the rest. */
-async function* matchingKeys(
+export async function* matchingKeys(
   target: Cache,
-  { prefix, pattern = '*', stale }: Search,
+  { prefix, pattern = '*', stale }: Partial<Search>,
   { signal, onUnknown }: { readonly signal?: AbortSignal; readonly onUnknown?: () => void },
 ): AsyncGenerator<string> {
   const glob = new KeyPattern(pattern)
+  const globs = pattern === '*' ? [] : [glob]
+  if (prefix !== undefined && reachesHash(prefix)) globs.push(new KeyPattern(patternOfPrefix(prefix)))
   for await (const key of target.keys({
-    prefix: prefix ?? (glob.storedPrefix || undefined),
+    prefix: prefix === undefined ? glob.storedPrefix || undefined : keptStartOf(prefix),
     includeStale: stale,
     signal,
   })) {
-    const verdict = pattern === '*' ? 'match' : glob.judge(key)
-    if (verdict === 'match') yield key
-    else if (verdict === 'unknown') onUnknown?.()
+    const verdicts = globs.map((each) => each.judge(key))
+    if (verdicts.includes('mismatch')) continue
+    if (verdicts.includes('unknown')) onUnknown?.()
+    else yield key
   }
 }
 

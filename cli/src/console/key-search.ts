@@ -1,5 +1,5 @@
 /** The search of the console's Keys view. Nodes filter by prefix, and the page matches a pattern's remainder. */
-import { KeyPattern, patternOfPrefix } from '../key-pattern.ts'
+import { KeyPattern, patternOfPrefix, reachesHash } from '../key-pattern.ts'
 
 /** The number of keys to request at once if a pattern may reject most of them. */
 const keysPerScan = 1_000
@@ -33,7 +33,7 @@ export class KeySearch {
     const glob = by === 'pattern' && text !== '' ? text : patternOfPrefix(text)
     this.#pattern = new KeyPattern(glob)
     this.prefix = this.#pattern.storedPrefix
-    this.isPrefix = glob === patternOfPrefix(this.prefix)
+    this.isPrefix = glob === patternOfPrefix(this.prefix) && !reachesHash(this.prefix)
   }
 
   matches(key: string): boolean {

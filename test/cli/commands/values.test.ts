@@ -125,6 +125,28 @@ test('values pass through a fleet unchanged', async (t) => {
     }
   })
 
+  await t.test('the CLI skips the long keys that a prefix cannot judge, and says how many', async (t) => {
+    const long = cache.cache('long')
+    const call = (command: string, prefix: string) =>
+      called([command, '--cache', 'long', '--prefix', prefix, '--json'], env)
+    const rest = '!'.repeat(200)
+    for (const [prefix, other] of [
+      [`${'x'.repeat(447)}a?`, `${'x'.repeat(447)}b${rest}`],
+      [`${'y'.repeat(447)}#`, `${'y'.repeat(447)}b${rest}`],
+      [`${'z'.repeat(444)}#`, `${'z'.repeat(444)}😀${rest}`],
+    ] as const) {
+      const keys = [`${prefix}1`, other]
+      await long.setMany(keys.map((key) => [key, 1] as const))
+      const stderr = /1 key of over 512 bytes could not be compared/
+      t.match(await call('keys', prefix), { code: 0, stdout: /^.*1"\}\n$/, stderr })
+      t.match(await call('count', prefix), { code: 0, stdout: /"count":1,"skipped":1/, stderr })
+      t.match(await call('clear', prefix), { code: 0, stdout: /"skipped":1/, stderr })
+      t.strictSame(await long.getMany(keys), [undefined, 1])
+      t.match(await call('clear', other), { code: 0, stdout: /"cleared":true\}/ })
+      t.equal(await long.count(), 0, 'a whole key is its own prefix')
+    }
+  })
+
   await t.test('no command prints raw control characters from keys, values, arguments or files', async (t) => {
     const bad = 'a\x1b[31m\x9b\x7f\r\u202e\u2066z'
     const commands = [

@@ -23,6 +23,9 @@ test('a prefix is literal text, and a pattern must match the whole key', async (
     ['prefix', 'user:24', /^user:24/, true],
     ['prefix', 'user:24*', /^$/, true],
     ['prefix', odd, /^a\[/, true],
+    ['prefix', `${'x'.repeat(443)}#abc`, /^$/, true],
+    // A key that continues with a character of four bytes is stored with its `#` here.
+    ['prefix', `${'x'.repeat(444)}#ab`, /^$/, false],
     ['pattern', '', /^/, true],
     ['pattern', 'user:24', /^user:24$/, false],
     ['pattern', 'user:24*', /^user:24/, true],
