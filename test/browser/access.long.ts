@@ -76,6 +76,7 @@ test('the console of a fleet with access tokens', async (t) => {
     async (t, page) => {
       await client.set('secret:kept', 1)
       await press(page, 'Find', 'secret:kept')
+      await press(page, 'secret:kept', /^Version/)
       await openView(page, 'slowlog')
       const isLogged = async () => {
         const { pid } = fleet.node('node-2')

@@ -191,7 +191,10 @@ export class EntryForm {
     const { key } = this.#target
     this.element.hidden = true
     this.#target = { cache: '' }
+    // The entry must not stay in the hidden form, because the next access token may not be allowed to read it.
+    this.#show(undefined)
     this.#status.abort()
+    this.#status.show('')
     this.#listeners.onToggle()
     if (hasFocus) this.#listeners.onLeave(key)
   }
