@@ -1,6 +1,6 @@
 /**
- * Checks the tags of `typedJson` before the console saves a value. The SDK's decoder trusts its encoder, so it turns a
- * mistyped tag into an invalid Date, NaN or other bytes without an error.
+ * Checks the tags of `typedJson` before the console saves a value. The SDK's decoder accepts dates such as
+ * 31 February, and its errors do not say which form a tag needs.
  */
 import { badEdit } from './value-text.ts'
 
