@@ -122,6 +122,7 @@ export const kinds: readonly Kind[] = [
   kind('a DataView', () => new DataView(Uint8Array.of(1).buffer), refused, { msgpack: Uint8Array.of(1) }),
   kind('a lazy relation', () => thenable({ id: 1 }), { id: 1 }, bothRefuse),
   kind('an instance', () => instanceOf({ id: 1 }), { id: 1 }),
+  kind('a subclass of EventTarget', () => Object.assign(new (class extends EventTarget {})(), { id: 1 }), { id: 1 }),
   kind('an instance without fields', () => instanceOf({}), {}),
   kind('a model with a WeakMap', () => instanceOf({ id: 1, seen: new WeakMap() }), { id: 1, seen: {} }, bothRefuse),
   kind('a model with an error', () => instanceOf({ last: [new Error('down')] }), { last: [{}] }, bothRefuse),

@@ -147,7 +147,7 @@ function convertFields(value: object, name: MemberName, walk: Walk, inner?: Walk
   for (const key of Object.keys(value)) {
     const member = (value as Record<string, unknown>)[key]
     const isData = typeof member === 'string' || Number.isFinite(member)
-    if (key === 'rawJSON' && walk.format.isLenient && isRawJSON(value)) return value
+    if (key === 'rawJSON' && walk.format.name === 'JSON' && isRawJSON(value)) return value
     hasData ||= isData
     hasMethod ||= typeof member === 'function'
     const field = isData ? member : convert(member, key, inner ?? walk)

@@ -47,8 +47,8 @@ export function hidesContent(value: object, tag: string, finds: 'containers' | '
   if (finds === 'containers') return false
   if (tag === 'Object') return value instanceof Error
   if (isError(value) || Object.keys(value).length === 0) return true
-  // The application may have added fields to a built-in object.
-  const Kind: unknown = Reflect.get(globalThis, tag)
+  // The application may have added fields to a built-in object. An EventTarget has no content beside those.
+  const Kind: unknown = tag !== 'EventTarget' && Reflect.get(globalThis, tag)
   return finds === 'all' && (typeof Kind === 'function' ? value instanceof Kind : types.isKeyObject(value))
 }
 

@@ -51,6 +51,12 @@ test('an object that only calls itself a URL is stored as its fields', async (t)
   t.strictSame(roundTrip([instanceOf({ id: 1, [Symbol.toStringTag]: 'URL' })]), [{ id: 1 }])
 })
 
+test('raw JSON is written as its text, whether or not its value needs a tag', async (t) => {
+  const raw = Reflect.get(JSON, 'rawJSON')('1')
+  for (const format of ['default', 'typedJson'] as const)
+    for (const other of [2, 2n]) t.strictSame(roundTrip([raw, other], format), [1, other])
+})
+
 test('a value that is too deep for the walk is stored as plain JSON, whose refusals still apply', async (t) => {
   const deepOf = (leaf: unknown) => Array.from({ length: 20_000 }).reduce((inner) => [inner], leaf)
   for (const format of ['default', 'json'] as const) {
