@@ -109,6 +109,19 @@ test('each caller of a load gets its own nested stream, also from a Map', async 
   t.strictSame(await Promise.all([read(), read(), read()]), Array(3).fill('report'))
 })
 
+test('a loaded value that has no end reaches its caller', async (t) => {
+  const { client } = await stage(t, 'endless')
+  let readsLeft = 1_000_000
+  const endless = (): object => ({
+    get next() {
+      return --readsLeft > 0 ? endless() : undefined
+    },
+  })
+  const value = endless()
+  t.ok((await client.getOrSet('k', () => value)) === value)
+  t.ok(readsLeft > 0, 'no search has followed it to the end')
+})
+
 test("a batch rejects if its loader's keys collide on a requested key, and only then", async (t) => {
   const { client } = await stage(t, 'collisions')
   const mapOf = (...keys: unknown[]) => new Map(keys.map((key, at) => [key, at])) as Map<string, number>
@@ -198,6 +211,28 @@ test('`update` rejects if it would write back an integer that reading has rounde
   )
   await packed.set('k', { ids: [BigInt(id), 2 ** 60] })
   t.strictSame(await packed.update('k', (it) => it), { ids: [BigInt(id), 2 ** 60] })
+})
+
+test('`update` finds the smallest rounded integer at any position', async (t) => {
+  const { client } = await stage(t, 'rounded-anywhere')
+  for (let digits = 1; digits <= 20; digits++) {
+    await client.set('k', `["${'1'.repeat(digits)}",9007199254740993]`, { contentType: json.contentType })
+    await t.rejects(
+      client.update('k', (it) => it),
+      badValue,
+    )
+  }
+})
+
+test('`update` accepts a large integer that was read exactly', async (t) => {
+  const { client } = await stage(t, 'not-rounded')
+  await client.set('stock', '9007199254740993', { contentType: json.contentType })
+  t.equal(await client.update<string>('stock', (it) => String(BigInt(it ?? 0) - 1n)), '9007199254740992')
+  const decode = (bytes: Uint8Array) => [BigInt(Buffer.from(bytes).toString().slice(1, -1))]
+  const codec = { contentType: 'application/x-exact-json', encode: (ids: unknown) => `[${ids}]`, decode }
+  const exact = client.cache(client.name, { codec })
+  await exact.set('ids', [2n ** 60n])
+  t.strictSame(await exact.update('ids', (ids) => ids), [2n ** 60n])
 })
 
 test("`take` and `getAndTouch` reject `ack: 'none'`, and leave the value", async (t) => {

@@ -44,12 +44,16 @@ export function muteStreams(result: unknown): boolean {
  */
 function streamsIn(value: unknown): object[] {
   const streams: object[] = []
-  const seen = new Set(isObject(value) ? [value as object] : [])
+  const seen = new Set<object>()
+  // The size of the stack ends the search of a value whose getters or proxies return new objects forever.
+  const search = (member: unknown): void => {
+    if (!isObject(member) || seen.has(member)) return
+    seen.add(member)
+    if (isReadable(member) || (member === value && isStream(member))) streams.push(member)
+    for (const inner of membersOf(member, member === value)) search(inner)
+  }
   try {
-    for (const member of seen) {
-      if (isReadable(member) || (member === value && isStream(member))) streams.push(member)
-      for (const inner of membersOf(member, member === value)) if (isObject(inner)) seen.add(inner)
-    }
+    search(value)
   } catch {
     // The search must not fail a call that would succeed without it, as the error of a getter would.
   }
