@@ -24,7 +24,7 @@ function node(words: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<Ra
 
 const preloadOf = (code: string): string => `--import=data:text/javascript,${encodeURIComponent(code)}`
 
-test('the command starts without its compiled modules and without the code of any dependency', async (t) => {
+test('the command starts without its compiled modules and without the code of any library', async (t) => {
   const folder = stateFolder(t)
   for (const path of ['package.json', 'bin/ringhold.js', 'dist/ringhold.js'])
     cpSync(join(cli, path), join(folder, path))
@@ -33,6 +33,9 @@ test('the command starts without its compiled modules and without the code of an
   mkdirSync(sdk, { recursive: true })
   writeFileSync(join(sdk, 'package.json'), '{ "exports": { "./ring": "./ring.js" } }')
   writeFileSync(join(sdk, 'ring.js'), '')
+  // The launcher checks the version of Node.js before it loads the bundle, with two small files of the node's package.
+  for (const path of ['package.json', 'bin/require-node.js', 'bin/node-version.js'])
+    cpSync(join(cli, '../services/cache-node', path), join(folder, 'node_modules/@ringhold/cache-node', path))
   const ran = await node([join(folder, 'bin/ringhold.js'), '--version'])
   t.strictSame(ran, { code: 0, stdout: `${version}\n`, stderr: '' })
 })
