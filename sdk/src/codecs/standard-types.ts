@@ -28,6 +28,11 @@ export function standardContentOf(kind: StandardKind, value: object): unknown {
   return String(value)
 }
 
+/** Returns whether a name is that of a Temporal type, and this runtime has no Temporal. */
+export function isMissingKind(name: string): boolean {
+  return temporalKinds.has(`Temporal.${name}`) && !('Temporal' in globalThis)
+}
+
 /** Restores an object from the content of its tag. Throws if that is malformed. */
 export function standardValueOf(kind: StandardKind, content: unknown): object {
   if (typeof content !== 'string' && kind !== 'Duration') throw new TypeError('its content is not a string')

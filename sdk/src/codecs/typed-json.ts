@@ -5,7 +5,13 @@ import { type Format, isObject } from './formats.ts'
 import { jsonInFormat } from './json.ts'
 import { asBuiltIn } from './members.ts'
 import { badValue, type MemberName } from './refusals.ts'
-import { type StandardKind, standardContentOf, standardKinds, standardValueOf } from './standard-types.ts'
+import {
+  isMissingKind,
+  type StandardKind,
+  standardContentOf,
+  standardKinds,
+  standardValueOf,
+} from './standard-types.ts'
 import { kindOf, littleEndianOf, type TypedArray, typedArrayKinds, typedArrayOf } from './typed-arrays.ts'
 
 export const typedType = 'application/vnd.ringhold+json'
@@ -105,6 +111,9 @@ export class TagError extends TypeError {
   override readonly name = 'TagError'
 }
 
+/** Says that a value holds a Temporal object, which this runtime cannot restore. */
+export class NoTemporalError extends TagError {}
+
 /** Parses the output of `typedJson`. */
 export function parseTyped(text: string): unknown {
   return fromTyped(JSON.parse(text))
@@ -120,6 +129,7 @@ function fromTyped(value: unknown): unknown {
     return (readers[tag] as Reader)(value[tag])
   } catch (cause) {
     if (cause instanceof TagError) throw cause
+    if (isMissingKind(tag.slice(1))) throw new NoTemporalError(`the tag "${tag}" needs Temporal`)
     const fault = tag in readers ? 'malformed' : 'unknown to this version of the SDK'
     throw new TagError(`the tag ${JSON.stringify(tag.slice(0, 80))} is ${fault}`, tag in readers ? { cause } : {})
   }
