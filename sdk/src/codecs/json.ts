@@ -26,7 +26,7 @@ const plainFormat: Format = {
   },
   standard(value, name) {
     if (typeof (value as Methods).toJSON === 'function') return value
-    throw new Refusal(name, `JSON would turn ${kindNameOf(value)} into {}: store String(value), or ${typedCure}`)
+    throw new Refusal(name, `JSON would turn ${kindNameOf(value)} into {}: store its source and flags, or ${typedCure}`)
   },
   object: (fields) => fields,
 }
