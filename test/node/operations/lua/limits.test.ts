@@ -1,4 +1,6 @@
 import { execFile } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { stripTypeScriptTypes } from 'node:module'
 import { promisify } from 'node:util'
 import {
   compiledScriptsBytesMax,
@@ -127,7 +129,8 @@ test('a script is compiled once, and again after many others have displaced it',
 })
 
 test('without WebAssembly, the runtime can be imported, and a script fails with advice', async (t) => {
-  const program = `import { run } from '${import.meta.resolve('./run.ts')}'
+  // Node.js strips types with WebAssembly, so this process does that for the other.
+  const program = `${stripTypeScriptTypes(readFileSync(new URL('run.ts', import.meta.url), 'utf8'))}
     try { run('return 1') } catch (error) { console.log(error.message) }`
   const flags = ['--jitless', '--input-type=module', '--eval', program]
   const { stdout } = await promisify(execFile)(process.execPath, flags, { env: {} })
