@@ -95,6 +95,16 @@ test('behind a proxy that terminates TLS, the SDK forwards its calls, and the CL
     stdout: /n1 .*unreachable/,
     stderr: /no TLS at the address of n1/,
   })
+  const top = ['top', '--every', '100ms', '--times', '1']
+  for (const words of [top, [...top, '--json']]) {
+    const refused = { code: 4, stdout: /^$/, stderr: /no TLS at the address of n1.*\n.*Give the nodes TLS/ }
+    t.match(await cli(words, { RINGHOLD_NODES: proxy }), refused)
+  }
+  t.match(
+    await cli(top, { RINGHOLD_NODES: proxy, RINGHOLD_ADDRESS_MAP: `${proxy}/{name}` }),
+    { code: 4, stdout: /^$/, stderr: /^Only n0 is reachable/ },
+    'top also fails if the nodes do not answer at their own addresses',
+  )
   const findings = diagnose(await gatherEvidence([proxy], { timeoutMs: patienceMs, token, isHttpsOnly: true }))
   t.match(findings[0], { text: /^n1 has no TLS at http:/, advice: /Give the nodes TLS/ })
   t.match(await cli(['backup', join(folder, 'backup')], { RINGHOLD_NODES: proxy }), {
@@ -114,6 +124,8 @@ test('nodes with optional TLS advertise http, and are reached directly with http
   t.match(client.stats(), { routing: 'direct', retries: 0, nodes: { n1: { url: /^https:/ } } })
   for (const RINGHOLD_NODES of [httpsUrlOf(plain), new URL(plain).host])
     t.match(await cli(['members'], { RINGHOLD_NODES }), { code: 0 }, RINGHOLD_NODES)
+  const top = await cli(['top', '--every', '100ms', '--times', '1'], { RINGHOLD_NODES: httpsUrlOf(plain) })
+  t.match(top, { code: 0, stdout: /^n1 +\d/m })
   t.strictSame(leaks(), [])
 
   const refused = { code: 2, stderr: /RINGHOLD_BAD_OPTION: .*not encrypted; use https:.*RINGHOLD_TLS_OPTIONAL=1/ }

@@ -4,7 +4,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { DurationOption, examples, integerInRange } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
-import { addressNotes } from '../fleet/address-notes.ts'
+import { exitCodes } from '../exit-code.ts'
+import { addressNotes, isBehindTlsProxy } from '../fleet/address-notes.ts'
 import { FleetFollower } from '../fleet/follower.ts'
 import { hotKeysOf, hotKeysText } from '../fleet/hot-keys.ts'
 import { fetchStats, type NodeStats } from '../fleet/node-api.ts'
@@ -44,7 +45,7 @@ export function addTop(program: Command, shell: Shell): void {
 
 /**
  * Polls the nodes and prints a table per poll, or a JSON line with `--json`. On a terminal, each table replaces the
- * previous one.
+ * previous one. Behind a proxy that terminates TLS, it prints only the reason, because no poll could cover the fleet.
  */
 export async function watchNodes(context: Context, { everyMs, times }: TopOptions): Promise<Report> {
   const { stdout } = context.terminal
@@ -59,6 +60,10 @@ export async function watchNodes(context: Context, { everyMs, times }: TopOption
   try {
     const follower = new FleetFollower()
     let before = await poll(context, follower)
+    if (before.isBehindTlsProxy) {
+      await writeTo(context.terminal.stderr, `${before.notes.join('\n')}\n`)
+      return { exitCode: exitCodes.degraded }
+    }
     for (let time = 0; time < times; time++) {
       await pause(everyMs)
       const now = await poll(context, follower).catch((error: unknown) => lostPoll(before, error))
@@ -101,6 +106,7 @@ interface Poll {
   readonly nodes: ReadonlyMap<string, NodeStats | undefined>
   /** Sentences that explain why nodes are missing. */
   readonly notes: readonly string[]
+  readonly isBehindTlsProxy?: boolean
 }
 
 async function poll({ seeds, requestOptions: asking }: Context, follower: FleetFollower): Promise<Poll> {
@@ -112,7 +118,12 @@ async function poll({ seeds, requestOptions: asking }: Context, follower: FleetF
       return [member.name, answer] as const
     }),
   )
-  return { atMs: performance.now(), nodes: new Map(stats), notes: addressNotes(survey) }
+  return {
+    atMs: performance.now(),
+    nodes: new Map(stats),
+    notes: addressNotes(survey),
+    isBehindTlsProxy: isBehindTlsProxy(survey),
+  }
 }
 
 /** Returns a poll without statistics if no node responded, because the fleet may be restarting. Rethrows other errors. */
@@ -166,7 +177,8 @@ function tableText(nodes: readonly TopRow[]): string {
   }
   const rows = nodes.map(({ node, ...figures }) => [node, ...cellsOf(figures)])
   const { published, delivered, limiterDenials } = total.perSecond
-  const parts = [tableOf(columns, [...rows, ['total', ...cellsOf(total)]])]
+  const hasFigures = nodes.some(({ perSecond }) => perSecond !== undefined)
+  const parts = [tableOf(columns, [...rows, ['total', ...cellsOf(hasFigures ? total : {})]])]
   if (published + delivered > 0)
     parts.push(`Messages per second: ${countText(published)} published, ${countText(delivered)} delivered`)
   if (limiterDenials > 0) parts.push(`Denied limiter calls per second: ${countText(limiterDenials)}`)

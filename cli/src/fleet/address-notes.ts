@@ -11,9 +11,23 @@ export const noTlsCure =
   'This command has only https addresses, so it never uses http. Give the nodes TLS, or run it in their private network with their http:// addresses and without the RINGHOLD_TLS_ variables.'
 
 /** Returns whether a member advertises http, and has shown that it has no TLS when the command tried https there. */
-export function lacksTls({ url, target, silence = '' }: SurveyedMember): boolean {
-  const isPlainPort = /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/.test(silence)
-  return isPlainPort && url.startsWith('http:') && target.url.startsWith('https:')
+export function lacksTls(member: SurveyedMember): boolean {
+  const isPlainPort = /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/.test(member.silence ?? '')
+  return isPlainPort && isTriedWithHttps(member)
+}
+
+/**
+ * Returns whether the command seems to reach the fleet through a proxy that terminates TLS: a running member advertises
+ * http and does not answer https, and either its port has no TLS or no second member answers.
+ */
+export function isBehindTlsProxy({ members }: Survey): boolean {
+  const missing = members.filter((member) => shownStatus(member) === 'unreachable' && isTriedWithHttps(member))
+  const reached = members.filter(({ view }) => view !== undefined)
+  return missing.some(lacksTls) || (missing.length > 0 && reached.length === 1)
+}
+
+function isTriedWithHttps({ url, target }: SurveyedMember): boolean {
+  return url.startsWith('http:') && target.url.startsWith('https:')
 }
 
 /** Returns one sentence for each problem, followed by the cure. */

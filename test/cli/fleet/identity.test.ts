@@ -144,6 +144,6 @@ test('commands keep to their fleet and its members when addresses lead elsewhere
     one.paths.length = 0
     await until(() => one.paths.length >= 3, 'a poll without a reply')
     lead(twin.url, twin.url)
-    t.match(await top, { code: 0, stdout: /Still trying: no node responded[\s\S]*\nn2 +0 / })
+    t.match(await top, { code: 0, stdout: /\ntotal( +-){8}\n\nStill trying: no node responded[\s\S]*\nn2 +0 / })
   })
 })
