@@ -127,13 +127,17 @@ test("the tutorial's service answers as printed, and passes its test", { timeout
   const tutorial = await readFile(join(root, page), 'utf8')
   const cwd = join(folder, 'shop')
   await mkdir(cwd, { recursive: true })
+  await writeFile(join(cwd, 'package.json'), '{ "type": "module" }')
   await writeFile(join(cwd, 'tsconfig.json'), /```json\n(.*?)```/s.exec(tutorial)?.[1] ?? '')
   for (const [, name = '', code = ''] of tutorial.matchAll(/```ts\n\/\/ (\S+)\n(.*?)```/gs))
     await writeFile(join(cwd, name), fleet.moved(code))
   const options = { cwd, env: { ...fleet.env, RINGHOLD_NODES: undefined, PORT: '0' }, timeout: patienceMs }
-  await run(join(root, 'node_modules/.bin/tsc'), [], options)
+  await t.resolves(run(join(root, 'node_modules/.bin/tsc'), [], options), 'the types are right')
+  const [serverWords = [], testWords = []] = [...tutorial.matchAll(/^node (.+)/gm)].map(([, words = '']) =>
+    words.split(' '),
+  )
 
-  const server = spawn(process.execPath, ['dist/server.js'], { ...options, stdio: ['ignore', 'pipe', 'inherit'] })
+  const server = spawn(process.execPath, serverWords, { ...options, stdio: ['ignore', 'pipe', 'inherit'] })
   t.teardown(() => server.kill())
   let output = ''
   server.stdout.setEncoding('utf8').on('data', (text) => (output += text))
@@ -142,7 +146,7 @@ test("the tutorial's service answers as printed, and passes its test", { timeout
   t.match(requests, '→')
   await check(t, { page, language: 'sh', text: requests.replaceAll(':3000', `:${new URL(output.trim()).port}`) })
 
-  const { stdout, stderr } = await run(process.execPath, ['--test-reporter=tap', 'dist/shop.test.js'], options)
+  const { stdout, stderr } = await run(process.execPath, ['--test-reporter=tap', ...testWords], options)
   t.match(stdout, /^# pass 5$/m)
   t.notMatch(stderr, /RingholdWarning/)
 })
