@@ -174,6 +174,8 @@ tests:
         values: 3x60
       - series: ringhold_oversized_writes_total{instance="a"}
         values: 4x19 5x40
+      - series: ringhold_throttled_requests_total{instance="a"}
+        values: 4x19 5x40
       - series: ringhold_pubsub_gaps_total{instance="a"}
         values: 4x19 5x40
       - series: ringhold_account_long_waits_total{instance="a", account="replication"}
@@ -195,6 +197,7 @@ tests:
           - { labels: '{alertname="RingholdCommandsRefused", fleet="shop", command="lpush"}', value: 1 }
           - { labels: '{alertname="RingholdCommandsRefused", fleet="shop", command="watch"}', value: 1 }
           - { labels: '{alertname="RingholdOversizedWrites", fleet="shop"}', value: 1 }
+          - { labels: '{alertname="RingholdRateLimitReached", fleet="shop"}', value: 1 }
           - { labels: '{alertname="RingholdCollectionNearlyFull", fleet="shop"}', value: 1 }
           - { labels: '{alertname="RingholdPubSubGaps", fleet="shop"}', value: 1 }
           - { labels: '{alertname="RingholdMemoryWaits", fleet="shop", account="replication"}', value: 1 }
@@ -215,6 +218,8 @@ tests:
         values: 1x60
       - series: ringhold_oversized_writes_total{instance="a"}
         values: 1x60
+      - series: ringhold_throttled_requests_total{instance="a"}
+        values: 1x60
       - series: ringhold_account_long_waits_total{instance="a", account="input"}
         values: 1x60
     promql_expr_test:
@@ -226,6 +231,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="RingholdCommandsRefused", fleet="shop", command="lpush"}', value: 1 }
           - { labels: '{alertname="RingholdOversizedWrites", fleet="shop"}', value: 1 }
+          - { labels: '{alertname="RingholdRateLimitReached", fleet="shop"}', value: 1 }
           - { labels: '{alertname="RingholdMemoryWaits", fleet="shop", account="input"}', value: 1 }
       - expr: count by (alertname, fleet, command, account) (ALERTS{alertstate="firing"})
         eval_time: 31m
@@ -256,6 +262,8 @@ tests:
       - series: ringhold_resp_refused_commands_total{instance="a", command="lpush"}
         values: 5x20 stale
       - series: ringhold_oversized_writes_total{instance="a"}
+        values: 5x20 0x39
+      - series: ringhold_throttled_requests_total{instance="a"}
         values: 5x20 0x39
       - series: ringhold_account_long_waits_total{instance="a", account="input"}
         values: 5x20 0x39

@@ -164,6 +164,19 @@ groups:
         annotations:
           summary: 'The fleet {{ $labels.fleet }} has refused a write as too large'
           description: Run `ringhold doctor` for the cache and the key. Store less, or raise the cache's valueBytesMax.
+      - alert: RingholdRateLimitReached
+        expr: |
+          group by (job, namespace, fleet) (
+            (
+              increase(ringhold_throttled_requests_total[10m]) > 0
+              or ringhold_throttled_requests_total > 0 and on (job, namespace, instance) time() - process_start_time_seconds < 600
+            )
+              * on (job, namespace, instance) group_left (fleet) max by (job, namespace, instance, fleet) (ringhold_node_info)
+          )
+        labels: { severity: warning }
+        annotations:
+          summary: 'An access token of the fleet {{ $labels.fleet }} has reached its rate limit'
+          description: Its calls wait, fail or go to the database. The log names it, as does `ringhold doctor` with admin.
       # A restarted node learns of a collection with its next write, so the alert bridges the time until then.
       - alert: RingholdCollectionNearlyFull
         expr: |

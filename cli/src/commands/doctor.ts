@@ -32,7 +32,7 @@ export function addDoctor(program: Command, shell: Shell): void {
     .command('doctor')
     .summary('check the fleet for problems and suggest fixes')
     .description(
-      'Queries every node and reports ring disagreements, dead or unreachable members, under-replicated ring tokens, clock skew, unresolvable host names, nearly full memory, machines with too little memory for their nodes, misses caused by evictions, CPU starvation, mixed versions, inconsistent cache settings, nodes that differ in who may connect, open access beyond loopback, refused Redis commands and scripts, commands that an access token was denied, broken links, failed handshakes with seeds, incomplete handovers, rejected files, and empty access token files. Predicts the cost of losing a node, a machine or a zone. Exits with code 4 if it finds a problem.',
+      'Queries every node and reports ring disagreements, dead or unreachable members, under-replicated ring tokens, clock skew, unresolvable host names, nearly full memory, machines with too little memory for their nodes, misses caused by evictions, CPU starvation, mixed versions, inconsistent cache settings, nodes that differ in who may connect, open access beyond loopback, refused Redis commands and scripts, commands that an access token was denied, access tokens at their rate limit, refused client certificates, too many caches for default memory shares, broken links, failed handshakes with seeds, incomplete handovers, rejected files, and empty access token files. Predicts the cost of losing a node, a machine or a zone. Exits with code 4 if it finds a problem.',
     )
     .option(
       '--strict',

@@ -13,6 +13,7 @@ import { brokenLinksOf, linkFindings } from './broken-links.ts'
 import { type Finding, type FindingCode, isProblem, notice, problem } from './finding.ts'
 import { keyspaceAdvice, keyspaceSubscriptionsOf } from './keyspace.ts'
 import { largeCollectionAdvice, largeCollectionsOf } from './large-collections.ts'
+import { nodeReports } from './node-reports.ts'
 import { oversizedKeysOf } from './oversized-keys.ts'
 import { refusedCommandsOf } from './refused-commands.ts'
 import { isSerious, risksOf } from './risks.ts'
@@ -84,6 +85,7 @@ export function diagnose(evidence: Evidence): Finding[] {
     ...failedAssertions(evidence),
     ...refusals(evidence),
     ...denials(evidence),
+    ...nodeReports(evidence.stats),
     ...scriptLimits(evidence),
     ...oversizedWrites(evidence),
     ...keyspaceNotifications(evidence),

@@ -3,9 +3,9 @@
 /** The code of the error with which a connection fails if the `tls` function gives it no options. */
 export const tlsFunctionCode = 'ERR_TLS_FUNCTION'
 
-/** A node does not say why it refuses a client certificate. */
+/** A node does not tell a client why it refuses its certificate. */
 const refusedCertificateAdvice =
-  "If you have set one, its file may lack the intermediate CA, or the node's CA file may lack the root CA."
+  "If you have set one, it may have expired, its file may lack the intermediate CA, or the node's CA file may lack its root CA. The node's log has the reason."
 
 /** The advice for a failed TLS handshake, by the error code of Node.js. */
 const tlsAdvice: readonly (readonly [code: RegExp, advice: string])[] = [

@@ -1,5 +1,6 @@
 /** The `@ringhold/cache-node/internal/settings` entry point, with which the CLI reads settings as a node does. It is unstable. */
 
+export { recentMs } from './auth/recent-names.ts'
 export { allocatorEnv } from './config/allocator.ts'
 export { groupingCachesIn } from './config/caches-variable.ts'
 export { credentialAsPathIn, tokensFileAsTokenIn } from './config/credential-paths.ts'
@@ -23,4 +24,5 @@ export { containerBytesFor, memoryBytesFor } from './memory/sizes.ts'
 export { type NoticeName, noticeNames, operationNotices } from './operations/notices.ts'
 export { leaveMsMax } from './replication/rebalance/handover.ts'
 export { setV8Flag } from './runtime/tuning/v8-flags.ts'
+export { defaultShareSlots } from './store/eviction/shares.ts'
 export { wallMsOf } from './store/hybrid-clock.ts'

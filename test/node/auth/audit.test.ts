@@ -1,5 +1,6 @@
 import { Audit, auditEveryMs } from '#node/auth/audit.js'
 import { RateLimits } from '#node/auth/principal.js'
+import { recentMs } from '#node/auth/recent-names.js'
 import { test } from '#tap'
 
 test('the first refusal of a kind is logged at once, the others once a minute', async (t) => {
@@ -59,4 +60,30 @@ test('the log names each access token with each command that it was denied', asy
   const audit = new Audit({ logger: { warn } as never, now: () => 0 })
   for (const by of ['shop', 'blog', 'shop']) for (const command of ['set', 'clear']) audit.denied(by, command)
   t.strictSame(lines, ['shop set', 'shop clear', 'blog set', 'blog clear'])
+})
+
+test('throttling and refused certificates are logged once a minute for each name, and reported for five', async (t) => {
+  const lines: string[] = []
+  let now = 0
+  const warn = ({ code, by = '', count }: Record<string, string>) => lines.push(`${code} ${by} ${count}`)
+  const audit = new Audit({ logger: { warn } as never, now: () => now })
+  for (const by of ['shop', 'blog', 'shop', 'shop']) audit.throttled(by)
+  for (let at = 0; at < 3; at++) audit.refusedCertificate('CERT_HAS_EXPIRED', undefined)
+  now = auditEveryMs
+  audit.throttled('shop')
+  t.strictSame(lines, [
+    'RINGHOLD_QUOTA_EXCEEDED shop 1',
+    'RINGHOLD_QUOTA_EXCEEDED blog 1',
+    'CERT_HAS_EXPIRED  1',
+    'RINGHOLD_QUOTA_EXCEEDED shop 3',
+  ])
+  now = recentMs
+  const recent = { hasThrottled: true, certificates: ['CERT_HAS_EXPIRED'] }
+  t.strictSame(audit.recentRefusalsFor({ scope: 'write' }), recent)
+  t.strictSame(audit.recentRefusalsFor({ scope: 'admin' }), { ...recent, throttledAccessTokens: ['blog', 'shop'] })
+  now++
+  t.match(audit.recentRefusalsFor({ scope: 'admin' }), { throttledAccessTokens: ['shop'], certificates: [] })
+  now += auditEveryMs
+  t.strictSame(audit.recentRefusalsFor({ scope: 'write' }), { hasThrottled: false, certificates: [] })
+  t.equal(audit.throttledRequests, 5)
 })

@@ -64,7 +64,7 @@ function truncationNotice(lines: readonly number[]): Notice {
 export class Authorizer {
   readonly files: WatchedFiles | undefined
   readonly audit: Audit
-  readonly rateLimits = new RateLimits()
+  readonly rateLimits = new RateLimits(undefined, (name) => this.audit.throttled(name))
   readonly #names: Set<string>
   readonly #knownHosts = new Set<string>()
   readonly #known = new WeakMap<Socket, CachedAuthentication>()
@@ -196,8 +196,10 @@ export class Authorizer {
     this.checkPermission(principal, access)
     this.rateLimits.take(principal)
     const others = commandCountOf(access.operation) - 1
-    if (others > 0)
-      shortenKeyBatch(access.operation as Uint8Array, 1 + this.rateLimits.takeAvailable(principal, others, true))
+    if (others <= 0) return
+    const admitted = this.rateLimits.takeAvailable(principal, others, true)
+    if (admitted < others) this.rateLimits.onThrottled(principal.name)
+    shortenKeyBatch(access.operation as Uint8Array, 1 + admitted)
   }
 
   /** Throws RINGHOLD_FORBIDDEN if the principal may not run the command. */

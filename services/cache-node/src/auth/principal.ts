@@ -102,6 +102,8 @@ function reserveOf(perSecond: number): number {
 }
 
 export class RateLimits {
+  /** Reports a request that has to wait or is cut short. `take` reports the requests that it refuses. */
+  readonly onThrottled: (name: string) => void
   readonly #now: () => number
   /**
    * The token bucket of each principal. It is keyed by name, so that reloading the access token file does not reset it.
@@ -109,7 +111,8 @@ export class RateLimits {
   readonly #left = new Map<string, TokenBucket>()
 
   /** `now` is in milliseconds on the monotonic clock. Default: performance.now. */
-  constructor(now = () => performance.now()) {
+  constructor(now = () => performance.now(), onThrottled: (name: string) => void = () => {}) {
+    this.onThrottled = onThrottled
     this.#now = now
   }
 
@@ -118,6 +121,7 @@ export class RateLimits {
     if (perSecond === undefined) return
     const left = this.#refilled(name, perSecond)
     if (left.commands < 1) {
+      this.onThrottled(name)
       const detail = `"${name}" is limited to ${perSecond} commands per second on each node`
       throw new RingholdError('RINGHOLD_QUOTA_EXCEEDED', {
         detail,

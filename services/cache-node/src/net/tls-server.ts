@@ -21,6 +21,11 @@ export interface TlsOptions {
   readonly isMutual: boolean
   /** Whether plaintext connections are accepted too. */
   readonly isOptional: boolean
+  /**
+   * Called with OpenSSL's reason, such as CERT_HAS_EXPIRED, when a client's certificate is refused or missing. Node.js
+   * closes the socket of a refused certificate first, so that its address is unknown.
+   */
+  readonly onRefusedCertificate?: ((reason: string, address: string | undefined) => void) | undefined
 }
 
 export interface TlsServerOptions extends TlsOptions {
@@ -41,7 +46,7 @@ export function newTlsServer(options: TlsServerOptions, listener: RequestListene
   const server = createServer({ ...settings, ...tlsOptions, handshakeTimeout: handshakeMs }, listener)
   certificates.onChange(() => server.setSecureContext(certificates.options))
   // Close the socket if the TLS handshake fails. By default, the client would get an HTTP error that it cannot read.
-  server.removeAllListeners('tlsClientError').on('tlsClientError', (_error, socket: TLSSocket) => socket.destroy())
+  server.removeAllListeners('tlsClientError').on('tlsClientError', handshakeFailureListener(options))
   const plaintext = new PlaintextConnections({ self, lifetimeMs: handshakeMs }, listener)
   const handshakeListeners = server.listeners('connection') as ((socket: Socket) => void)[]
   /**
@@ -78,6 +83,18 @@ export function newTlsServer(options: TlsServerOptions, listener: RequestListene
     })
   })
   return server
+}
+
+/** Returns the listener that closes the socket of a failed handshake, and reports a refused client certificate. */
+export function handshakeFailureListener({
+  onRefusedCertificate,
+}: TlsOptions): (error: NodeJS.ErrnoException, socket: TLSSocket) => void {
+  return ({ code }, socket) => {
+    // The error of a refused certificate says only that the socket was closed.
+    const reason = code === 'ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE' ? 'NO_CERTIFICATE' : socket.authorizationError
+    if (reason) onRefusedCertificate?.(String(reason), socket.remoteAddress)
+    socket.destroy()
+  }
 }
 
 /** Returns the name of the event that hands a connection to the server's HTTP layer. */

@@ -37,6 +37,7 @@ export class Pacer {
     }
     const missing = count - this.#limits.takeAvailable(principal, count, performance.now() > this.#throttledUntil)
     if (missing === 0) return true
+    this.#limits.onThrottled(principal.name)
     this.#state = 'waiting'
     void this.#wait(principal, missing, Math.ceil(principal.perSecond * portionSeconds))
     return false

@@ -2,7 +2,7 @@
 import type { Socket } from 'node:net'
 import { createServer } from 'node:tls'
 import { tcpSockets } from '../net/abort-socket.ts'
-import type { TlsOptions } from '../net/tls-server.ts'
+import { handshakeFailureListener, type TlsOptions } from '../net/tls-server.ts'
 import { useSmallTlsWrites } from '../runtime/tuning/small-tls-writes.ts'
 
 /** The first byte of a TLS handshake record (RFC 8446 §5.1). */
@@ -13,10 +13,11 @@ const handshakeByte = 0x16
  * served only while TLS is optional, and otherwise gets an error that it can read.
  */
 export function tlsAcceptor(
-  { certificates, isMutual, isOptional }: TlsOptions,
+  options: TlsOptions,
   handshakeMs: number,
   serve: (socket: Socket) => void,
 ): (socket: Socket) => void {
+  const { certificates, isMutual, isOptional } = options
   const tlsOptions = { ...certificates.options, requestCert: isMutual, rejectUnauthorized: isMutual }
   const byAddresses = new Map<string, Socket>()
   const server = createServer({ ...tlsOptions, handshakeTimeout: handshakeMs }, (secure) => {
@@ -32,7 +33,7 @@ export function tlsAcceptor(
     socket.once('close', () => byAddresses.get(addresses) === socket && byAddresses.delete(addresses))
     server.emit('connection', socket)
   }
-  server.on('tlsClientError', (_error, socket) => socket.destroy())
+  server.on('tlsClientError', handshakeFailureListener(options))
   certificates.onChange(() => server.setSecureContext(certificates.options))
   return (socket) => {
     const deadline = setTimeout(() => socket.destroy(), handshakeMs)

@@ -140,6 +140,11 @@ export class ByteStore {
     this.setShares(shares)
   }
 
+  /** Whether so many caches lack a configured share that none of them has a default share. */
+  get hasEndedDefaultShares(): boolean {
+    return this.#engine.shares.hasEndedDefaults
+  }
+
   /** Replaces the configured fractions of the memory that caches have reserved. The change itself evicts nothing. */
   setShares(shares: ReadonlyMap<string, number>): void {
     this.#engine.shares.configure(shares, this.#engine.now)

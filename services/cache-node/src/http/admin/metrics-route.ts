@@ -198,6 +198,12 @@ function addNode(add: Add, node: NodeStats, members: ReadonlyMap<string, number>
   add('ringhold_replica_reads_total', 'counter', 'Hedged reads that this node answered as a replica.', [
     node.replicaReads,
   ])
+  add(
+    'ringhold_throttled_requests_total',
+    'counter',
+    "Requests that an access token's rate limit refused or delayed.",
+    [node.throttledRequests ?? 0],
+  )
   add('ringhold_oversized_writes_total', 'counter', 'Writes of clients that were refused as too large.', [
     node.oversizedWrites ?? 0,
   ])

@@ -33,6 +33,11 @@ export class Shares {
     this.#bytesMax = bytesMax
   }
 
+  /** Whether the number of caches has ended the default shares. It has not if the configured ones leave nothing for them. */
+  get hasEndedDefaults(): boolean {
+    return this.#hasTooManyCaches && this.#leftForDefaults() > 0
+  }
+
   /** Replaces the configured fractions of the memory. A fraction of 0 counts as not configured. */
   configure(shares: ReadonlyMap<string, number>, now: number): void {
     this.#configured = new Map([...shares].filter(([, share]) => share > 0))
@@ -63,10 +68,13 @@ export class Shares {
     return before.length !== this.#defaults.length || before.some((name, at) => name !== this.#defaults[at])
   }
 
+  #leftForDefaults(): number {
+    return Math.max(0, defaultSharesBudget - this.#configured.values().reduce((sum, share) => sum + share, 0))
+  }
+
   #reserve(): void {
     const shares = new Map(this.#configured)
-    let left = defaultSharesBudget
-    for (const share of shares.values()) left = Math.max(0, left - share)
+    const left = this.#leftForDefaults()
     for (const name of this.#defaults) shares.set(name, Math.min(largestDefaultShare, left / this.#defaults.length))
     this.#entryTable.reserve(new Map([...shares].map(([name, share]) => [name, share * this.#bytesMax])))
   }
