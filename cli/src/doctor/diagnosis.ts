@@ -1,5 +1,12 @@
 /** The checks of `ringhold doctor`: pure functions that turn the nodes' responses into findings with advice. */
-import { longWaitMs, type NoticeName, noticeNames, operationNotices } from '@ringhold/cache-node/internal/settings'
+import {
+  longWaitMs,
+  type NoticeName,
+  noticeNames,
+  operationNotices,
+  queueAdvice,
+  queueNames,
+} from '@ringhold/cache-node/internal/settings'
 import { messageBytesMax, type Topology } from '@ringhold/sdk/internal/protocol'
 import { lacksTls, noTlsCure } from '../fleet/address-notes.ts'
 import { agreementOf } from '../fleet/agreement.ts'
@@ -294,6 +301,8 @@ function refusals({ stats }: Evidence): Finding[] {
   const text = `unsupported Redis commands or scripts were refused since the nodes started: ${counts.join(', ')}`
   const advice =
     'A library may hide these errors, and then fail to cache, invalidate or limit. To find the client, search the logs of the nodes for "refused a Redis command".'
+  const hasQueues = unsupportedOf([...stats.values()]).some(({ command }) => queueNames.has(command))
+  const queues = hasQueues ? `${queueAdvice} ` : ''
   const needsGroups = refusing.some(([, each]) => each.refusedCommands?.['script:hash-tag'])
   const remedy = needsGroups
     ? ' To allow scripts on keys with one hash tag, move the application to one of the Redis databases 16 to 31, for example with /16 at the end of its Redis URL.'
@@ -306,7 +315,7 @@ function refusals({ stats }: Evidence): Finding[] {
   const publishing = refusing.some(([, each]) => each.refusedCommands?.['publish:size'])
     ? ` publish:size counts messages that exceed the fixed limit of ${bytesText(messageBytesMax)}. Store such a value under a key, and publish the key.`
     : ''
-  return [notice('commands-refused', namesOf(refusing), text, advice + remedy + watching + publishing)]
+  return [notice('commands-refused', namesOf(refusing), text, queues + advice + remedy + watching + publishing)]
 }
 
 /** Denials stay a notice with `--strict`, because an application's tests may provoke them on purpose. */

@@ -8,7 +8,7 @@ import { setAlgebraCommands } from './types/set-algebra.ts'
 import { setCommands } from './types/sets.ts'
 import { sortedSetCommands } from './types/sorted-sets.ts'
 import { stringCommands } from './types/strings.ts'
-import { refusalOfCommand } from './types/unsupported.ts'
+import { queueAdvice, queueNames, refusalOfCommand } from './types/unsupported.ts'
 import { CommandError, wrongArity } from './wire/errors.ts'
 import type { Request } from './wire/request.ts'
 
@@ -56,7 +56,9 @@ export function unknownCommand(request: Request): CommandError {
   for (let at = 1; at < request.count && quoted.length < quotedChars; at++)
     quoted += `'${request.text(at, quotedChars - quoted.length)}' `
   const name = request.text(0)
-  return new CommandError(`ERR unknown command '${name}', with args beginning with: ${quoted}`, refusalOfCommand(name))
+  const advice = queueNames.has(name.toLowerCase()) ? `- ${queueAdvice}` : ''
+  const message = `ERR unknown command '${name}', with args beginning with: ${quoted}${advice}`
+  return new CommandError(message, refusalOfCommand(name))
 }
 
 /** Throws Redis' error if a request has the wrong number of arguments for its command. */

@@ -13,6 +13,7 @@ import type { Request } from '../wire/request.ts'
 import { firstKeyAt, keysEndOf, readScriptCall, shaIn, sourceIn } from '../wire/script-call.ts'
 import { PostponedScripts, quickWork, SlowBudget } from './fairness.ts'
 import { type CommandOf, callInner, innerCommandOf, isSameArgument, keylessReplyOf } from './inner-commands.ts'
+import { withQueueAdvice } from './queue-scripts.ts'
 import type { ScriptLog } from './script-log.ts'
 import type { ScriptMessages } from './script-messages.ts'
 import { frozenTime } from './time.ts'
@@ -77,7 +78,7 @@ export class ScriptHost implements ScriptRunner {
     const workBefore = state.work
     const keysEnd = keysEndOf(request)
     try {
-      return runScript(script, {
+      const reply = runScript(script, {
         request,
         keysEnd,
         protocol: program.protocol,
@@ -92,9 +93,10 @@ export class ScriptHost implements ScriptRunner {
         },
         log: (level, text) => this.#options.log.write(script.sha, level, text),
       })
+      return reply instanceof CommandError ? withQueueAdvice(reply, script.source) : reply
     } catch (error) {
       if (!admitsSlow && work.used > scriptWorkMax) return Unexecuted.postponed
-      throw error
+      throw error instanceof CommandError ? withQueueAdvice(error, script.source) : error
     } finally {
       state.work = workBefore + work.used - withheld
       budget.record(script.sha, work.used - withheld, workBefore)

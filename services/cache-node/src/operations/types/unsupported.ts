@@ -16,6 +16,16 @@ export const probeNames: ReadonlySet<string> = namesOf(`
   client|capa client|maint_notifications client|no-evict client|no-touch
 `)
 
+/** The commands of lists and streams, on which job queues are built. */
+export const queueNames: ReadonlySet<string> = namesOf(`
+  blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx lrange lrem lset ltrim
+  rpop rpoplpush rpush rpushx
+
+  xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim
+`)
+
+export const queueAdvice = 'Ringhold has no lists or streams, so keep job queues in Redis.'
+
 /** The commands whose absence can break an application or a tool. */
 export const unsupportedNames: ReadonlySet<string> = namesOf(`
   sdiffstore sintercard sinterstore smove sunionstore
@@ -23,10 +33,7 @@ export const unsupportedNames: ReadonlySet<string> = namesOf(`
   bzmpop bzpopmax bzpopmin zdiff zdiffstore zinter zintercard zinterstore zmpop zrandmember zrangestore zunion
   zunionstore
 
-  blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx lrange lrem lset ltrim
-  rpop rpoplpush rpush rpushx
-
-  xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim
+  ${[...queueNames].join(' ')}
 
   hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hrandfield hsetex httl
 
