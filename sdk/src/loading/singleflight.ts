@@ -82,14 +82,14 @@ export class Flight {
   /** The logical times at which the loader started and the load ended. Both are Infinity until then. */
   startedAt = Number.POSITIVE_INFINITY
   endedAt = Number.POSITIVE_INFINITY
-  readonly #result = deferred<LoadResult>()
+  readonly #result = Promise.withResolvers<LoadResult>()
   /**
    * A time at which the loaded value was known to be still current, or 0 if there is none. The time is
    * on the logical clock that orders calls and loads.
    */
   #confirmedAt: number | undefined
   /** Resolves when `#confirmedAt` is known. Only a call that begins during the load needs it. */
-  #confirmed: Deferred<void> | undefined
+  #confirmed: PromiseWithResolvers<void> | undefined
   /** Whether the load waits for another client that holds the lease. */
   readonly mayWait: boolean
   readonly #onEnd: (result: LoadResult) => void
@@ -117,7 +117,7 @@ export class Flight {
   }
 
   async #confirmedResultFor(begunAt: number): Promise<LoadResult> {
-    this.#confirmed ??= deferred()
+    this.#confirmed ??= Promise.withResolvers()
     if (this.#confirmedAt === undefined) await this.#confirmed.promise
     return begunAt < (this.#confirmedAt as number) ? this.#result.promise : changed
   }
@@ -167,16 +167,26 @@ export interface RequestedLease extends Leasing {
   drop(mayBeMissing: boolean): void
 }
 
-/** Tracks the callers that are reading or loading one key. The record is removed when the last of them leaves. */
-interface Readers {
+/**
+ * Tracks the callers that are reading or loading one key. The record is removed when the last of them leaves.
+ *
+ * It is a class to avoid V8's pretenuring. The objects of a literal outlive a few garbage collections during a cold
+ * start, and V8 then allocates all later ones in the old generation, where they keep their loads in memory too.
+ */
+class Readers {
   readonly cache: string
   readonly key: string
-  count: number
+  count = 0
   /** How often the key has changed while these callers waited for another client, since one of them last found it. */
-  fruitlessWaits: number
-  flight: Flight | undefined
+  fruitlessWaits = 0
+  flight: Flight | undefined = undefined
   /** The lease that one of the readers has requested with its read, until a load takes it or that reader drops it. */
-  lease: RequestedLease | undefined
+  lease: RequestedLease | undefined = undefined
+
+  constructor(cache: string, key: string) {
+    this.cache = cache
+    this.key = key
+  }
 }
 
 /** One call that is reading a key and may have to load it. */
@@ -214,7 +224,7 @@ export class Loads {
       keys = new InFlightMap()
       this.#caches.set(cache, keys)
     }
-    const readers = keys.get(key) ?? { cache, key, count: 0, fruitlessWaits: 0, flight: undefined, lease: undefined }
+    const readers = keys.get(key) ?? new Readers(cache, key)
     if (readers.count++ === 0) keys.set(key, readers)
     return { readers, enteredAt: nextTime(), lease: undefined }
   }
@@ -314,17 +324,4 @@ export class Loads {
     const failure = this.#failures.get(keyIdOf(key))
     return failure?.version === version && this.#runtime.now() - failure.atMs < ms
   }
-}
-
-interface Deferred<T> {
-  readonly promise: Promise<T>
-  readonly resolve: (value: T) => void
-}
-
-function deferred<T>(): Deferred<T> {
-  let resolve!: (value: T) => void
-  const promise = new Promise<T>((given) => {
-    resolve = given
-  })
-  return { promise, resolve }
 }
