@@ -55,7 +55,9 @@ for (const { application, servers } of sides) {
 }
 // The page with misses comes last, because its new keys could evict those of the other pages.
 for (const page in pages) {
-  for (const side of sides) await measure(side, page, options['warm-up'])
+  // The clients warm up in turns too, because V8 shrinks the heap of a process that is idle for some seconds.
+  for (let left = options['warm-up']; left > 0; left -= options.seconds)
+    for (const side of sides) await measure(side, page, Math.min(left, options.seconds))
   for (let round = 0; round < options.rounds; round++)
     for (const side of round % 2 === 0 ? sides : sides.toReversed())
       side.results.push(await measure(side, page, options.seconds))
