@@ -35,6 +35,7 @@ test('five containers form one fleet', async (t) => {
     const user = await docker('inspect', '--format', '{{.Config.User}}', 'ringhold-node')
     t.equal(user, '1000', 'the node does not run as root')
   })
+  if (!t.passing()) return // without the image, Docker would pull one of that name from a registry
 
   await t.test('the smallest documented container is accepted, with a warning about its size', async (t) => {
     const settings = ['MEMORY=64MiB', 'RESP_PORT=7201', 'INSECURE=1'].map((setting) => `--env=RINGHOLD_${setting}`)
