@@ -10,10 +10,16 @@ const root = fileURLToPath(new URL('../../', import.meta.url))
 
 /** Returns the `sh` code blocks between a heading and the next one. The page's path is relative to docs/. */
 export function commandsOf(page: string, heading: string): string[] {
+  return blocksOf(page, heading, 'sh')
+}
+
+/** Returns the code blocks of one language between a heading and the next one. */
+export function blocksOf(page: string, heading: string, language: string): string[] {
   const sections = readFileSync(join(root, 'docs', page), 'utf8').split(/^##+ /m)
   const section = sections.find((text) => text.startsWith(`${heading}\n`))
   if (section === undefined) throw new Error(`docs/${page} has no section "${heading}"`)
-  return [...section.matchAll(/^```sh\n(.*?)^```/gms)].map(([, commands]) => commands as string)
+  const blocks = [...section.matchAll(/^```(\w*)\n(.*?)^```/gms)]
+  return blocks.filter(([, name]) => name === language).map(([, , code]) => code as string)
 }
 
 /** A reader's shell, which keeps its exported variables and its functions from one `run` to the next. */
