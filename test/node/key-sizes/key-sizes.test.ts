@@ -1,6 +1,6 @@
 import { cachesMax } from '@ringhold/sdk/internal/protocol'
 import { PrefixTable, prefixesMax, TokenSet } from '#node/key-sizes/index.js'
-import { prefixLevelBytesMax } from '#node/key-sizes/page.js'
+import { prefixLevelBytesMax } from '#node/key-sizes/levels.js'
 import { type SizeRequest, SizeScans, sizePageMsMax, sizeRequestsMax } from '#node/key-sizes/size-scans.js'
 import type { ByteStore } from '#node/store/byte-store.js'
 import { test } from '#tap'

@@ -2,10 +2,8 @@
 import type { ByteRange } from '@ringhold/sdk/ring'
 import type { SizeVisitor } from '../store/entry-sizes.ts'
 import { BiggestKeys, type KeySize } from './biggest-keys.ts'
+import { levelEndOf } from './levels.ts'
 import { addUsage, type KeyUsage, noUsage, PrefixTable, type PrefixUsage } from './prefix-table.ts'
-
-/** The most bytes of one level of a prefix, including its separators. */
-export const prefixLevelBytesMax = 64
 
 export interface KeySelection {
   readonly includesCache: (cache: string) => boolean
@@ -74,21 +72,8 @@ function startsWith({ bytes, from, to }: ByteRange, prefix: Uint8Array): boolean
   return true
 }
 
-/**
- * Returns the level of a key that starts at an offset: a name with the separators around it, such as `user:`, `/api/`
- * or `https://`. Returns an empty string if no separator follows the name.
- */
-function levelAt({ bytes, to }: ByteRange, from: number): string {
-  const end = Math.min(to, from + prefixLevelBytesMax)
-  let at = from
-  while (at < end && isSeparator(bytes[at])) at++
-  while (at < end && !isSeparator(bytes[at])) at++
-  if (at === end) return ''
-  while (at < end && isSeparator(bytes[at])) at++
-  return decoder.decode(bytes.subarray(from, at))
-}
-
-/** Returns whether a byte is `:`, `/` or `|`. */
-function isSeparator(byte: number | undefined): boolean {
-  return byte === 0x3a || byte === 0x2f || byte === 0x7c
+/** Returns the level of a key that starts at an offset, or an empty string if there is none. */
+function levelAt(key: ByteRange, from: number): string {
+  const end = levelEndOf(key, from)
+  return end === from ? '' : decoder.decode(key.bytes.subarray(from, end))
 }
