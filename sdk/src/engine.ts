@@ -57,8 +57,9 @@ export interface EngineStats extends Readonly<Counters> {
   /** The number of tags whose invalidation failed open and is queued for a retry. */
   readonly lateInvalidations: number
   /**
-   * The number of keys that were read and had a value, also a stale one or one in a near cache, and of those that had
-   * none. A read that failed open counts as neither.
+   * The number of keys that were read and had a value, also in a near cache, and of those that had none. A key of
+   * `getOrSet` is a miss if the call waited for a load, so a stale value is a hit only if it was returned at once. A read
+   * that failed open counts as neither.
    */
   readonly hits: number
   readonly misses: number

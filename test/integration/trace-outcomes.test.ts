@@ -1,6 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { type CommandTrace, Ringhold } from '#sdk/index.js'
-import { patienceMs } from '#support/until.ts'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { sharedFleet } from './in-process-fleet.ts'
 import { startRelay } from './relays.ts'
@@ -57,4 +57,18 @@ test('the trace of a call that failed open says so, with the code of the failure
   ]
   for (const call of calls) t.equal(await traceOf(call()), 'failed-open RINGHOLD_NO_NODES', String(call))
   t.match(cache.stats(), { hits: 0, misses: 0 })
+})
+
+test("a call that waits for another client's load counts as one miss", async (t) => {
+  const nodes = (await sharedFleet(1)).map(({ clientUrl }) => clientUrl)
+  await using loading = await Ringhold.connect({ nodes, timeoutMs: patienceMs })
+  await using waiting = await Ringhold.connect({ nodes, timeoutMs: patienceMs })
+  let waited: Promise<string> | undefined
+  await loading.getOrSet('shared', async () => {
+    waited = waiting.getOrSet('shared', () => 'second')
+    await until(() => waiting.stats().misses > 0, 'the second client has missed')
+    return 'first'
+  })
+  t.equal(await waited, 'first')
+  t.match(waiting.stats(), { hits: 0, misses: 1 })
 })

@@ -76,6 +76,7 @@ export class Caller {
       for (let unresolved = keys; ;) {
         const mayBeNested = Task.isAnyRunning
         const waits = this.#join(unresolved)
+        if (unresolved === keys) this.#countReads(waits)
         const { signal } = settings.call
         const ending = waits.length === 1 ? this.#wait(waits[0] as LoadWait) : Promise.all(waits.map(this.#wait, this))
         const ended = untilAborted<unknown>(ending, signal)
@@ -157,6 +158,13 @@ export class Caller {
     for (const { reader, found } of keys) loads.dropLease(reader, found === undefined)
     if (missing.length > 0) void loadAll(this.#request, missing)
     return waits
+  }
+
+  /** Counts each key that was served at once as a hit, and each that waits for a load as a miss, unless it failed open. */
+  #countReads(waits: readonly LoadWait[]): void {
+    let misses = 0
+    for (const { requested } of waits) if (requested.found !== 'unreachable') misses++
+    this.#request.context.engine.reads.noteLoading(this.#values.size, misses)
   }
 
   /** Returns another call's load of the key, unless this call should not wait for it. */

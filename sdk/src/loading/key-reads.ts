@@ -11,7 +11,7 @@ import type { FeatureEngine } from '../engine.ts'
 import type { NearEntry } from '../near-cache/near-cache.ts'
 import { type GetCommand, keptOf, lockType, type OutcomeOf, RingholdError, type Version } from '../protocol/index.ts'
 import type { ResultDecoder } from '../result-decoder.ts'
-import type { ReadOutcome } from '../tracing/channels.ts'
+import { type ReadOutcome, traceRead } from '../tracing/channels.ts'
 import type { Validator } from '../validation/validator.ts'
 import { type LoadingCache, type LoadSettings, loadMsOf } from './load.ts'
 import { ReadLease } from './read-lease.ts'
@@ -169,7 +169,14 @@ function newDecoder(context: LoadingCache): ResultDecoder<GetCommand, Found> {
       return { version, freshMs, value: undefined }
     }
   }
-  return context.engine.reads.counting<GetCommand, Found>({ read, whenUnreachable: 'unreachable' }, outcomeOf)
+  return {
+    read: (outcome, command) => {
+      const found = read(outcome)
+      traceRead(command, outcomeOf(found))
+      return found
+    },
+    whenUnreachable: 'unreachable',
+  }
 }
 
 function outcomeOf(found: Found): ReadOutcome {

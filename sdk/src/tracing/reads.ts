@@ -14,6 +14,12 @@ export class Reads {
     traceRead(command, outcome)
   }
 
+  /** Counts the keys of a loading call, whose reads are traced but not counted, because it can read a key repeatedly. */
+  noteLoading(hits: number, misses: number): void {
+    this.hits += hits
+    this.misses += misses
+  }
+
   /** Counts a hit that has no command. The near cache has traced it. */
   noteNearHit(): void {
     this.hits++
