@@ -2,7 +2,8 @@
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
-import { until } from '#support/until.ts'
+import { Ringhold } from '#sdk/index.js'
+import { patienceMs, until } from '#support/until.ts'
 import { type Test, test } from '#tap'
 import { missSituations, situationMemory } from '../cli/miss-situations.ts'
 import { called, startFleet, stateFolder } from '../cli/ringhold.ts'
@@ -65,6 +66,26 @@ test('the console answers the five questions', async (t) => {
       await checkNarrow(t, page, 'misses')
       await openView(page, 'caches')
       t.match(await rowOf(page, 'sesions').textContent(), /read, but empty/)
+    })
+
+    await t.test("a cache's stale reads are shown, and its misses can be broken down by prefix", async (t) => {
+      await using client = await Ringhold.connect({ nodes: [fleet.node('node-1').url], timeoutMs: patienceMs })
+      const rates = client.cache('rates')
+      const contentType = 'application/json; stale-ms=7200000'
+      await rates.importEntry('a', { value: Buffer.from('1'), contentType, expiresAt: Date.now() + 3_600_000 })
+      await rates.getOrSet('a', () => 2)
+      await rates.getMany(Array.from({ length: 199 }, (_, at) => (at < 150 ? `${odd}:${at}` : `visitor${at}:data`)))
+      await openView(page, 'misses')
+      await page.getByRole('button', { name: 'Refresh' }).press('Enter')
+      t.equal(await rowOf(page, 'rates').locator('[data-title="Stale"]').innerText(), '0.5 %')
+      await page.getByRole('button', { name: 'Show prefixes of rates' }).press('Enter')
+      t.match(await rowOf(page, `${odd}:`).innerText(), /75\.4 %\s+150\s+Unknown\s.*missingTtlMs/)
+      const listed = page.getByLabel('Prefixes that miss most').getByRole('rowheader')
+      t.strictSame(await listed.allTextContents(), [`${odd}:`, 'other'])
+      await checkNarrow(t, page, 'prefixes')
+      await page.getByLabel('Cache', { exact: true }).fill('carts')
+      await page.getByRole('button', { name: 'Refresh' }).press('Enter')
+      await page.getByText('No key prefix has both').waitFor()
     })
 
     await t.test('the keys are scanned only on request, and a prefix can be broken down', async (t) => {

@@ -1,5 +1,5 @@
 /** Four workloads with a low hit ratio, each for another reason. They can all run on one fleet, in this order. */
-import type { MissCause } from '#cli/diagnosis/misses.js'
+import type { MissCause } from '#cli/diagnosis/miss-causes.js'
 import { Ringhold } from '#sdk/index.js'
 import { patienceMs, until } from '#support/until.ts'
 

@@ -5,7 +5,7 @@
 import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { type FleetClients, gatherClients } from '../diagnosis/clients.ts'
 import { type FleetKeySizes, gatherKeySizes, keySizesNotes } from '../diagnosis/key-sizes.ts'
-import { type FleetMisses, gatherMisses } from '../diagnosis/misses.ts'
+import { type FleetMisses, gatherMisses, missDetailNotes } from '../diagnosis/misses.ts'
 import { missingNotes } from '../diagnosis/missing-nodes.ts'
 import {
   type FleetSlowLog,
@@ -43,7 +43,7 @@ type Gather<Q extends Question> = (
 export const answers: { readonly [Q in Question]: Gather<Q> } = {
   async misses(seeds, options, query) {
     const misses = await gatherMisses(seeds, options, query.get('cache') || undefined)
-    const notes = missingNotes(misses.missing)
+    const notes = [...missingNotes(misses.missing), ...missDetailNotes(misses)]
     if (misses.truncated) notes.push('There are so many caches that some are missing or undercounted.')
     if (misses.restricted) notes.push('The answer covers only the caches that the access token may read.')
     return { ...misses, notes }

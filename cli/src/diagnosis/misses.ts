@@ -1,16 +1,21 @@
 /** Explains a low hit ratio: adds up the nodes' recent misses by cache and cause, and says what would help. */
-import { checkCacheName } from '@ringhold/sdk/internal/protocol'
+import { checkCacheName, RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Finding } from '../doctor/finding.ts'
 import { fetchJson, type RequestOptions } from '../fleet/node-api.ts'
 import type { Seed, Survey } from '../fleet/survey.ts'
 import type { Target } from '../fleet/target.ts'
 import { countText, percentText, plural } from '../output/format.ts'
 import { askFleet, askMembers, type FleetAnswers, type MissingNode } from './ask-fleet.ts'
-
-/** 'deleted' includes invalidated keys, and 'never' means never written or no longer remembered. */
-export const missCauses = ['evicted', 'expired', 'deleted', 'never'] as const
-export type MissCause = (typeof missCauses)[number]
-type ByCause = Readonly<Record<MissCause, number>>
+import {
+  adviceByCause,
+  type ByCause,
+  byCause,
+  type MissCause,
+  mainCauseOf,
+  missCountOf,
+  sumByCause,
+} from './miss-causes.ts'
+import { type MissPrefixes, mergeMissPrefixes, type NodeMissPrefixes } from './miss-prefixes.ts'
 
 /** The body of `GET /v1/misses`. */
 export interface NodeMisses {
@@ -21,26 +26,38 @@ export interface NodeMisses {
   readonly restricted?: boolean
 }
 
+interface NodeReply extends NodeMisses {
+  /** The node's prefixes, if one cache was requested. */
+  readonly byPrefix?: NodeMissPrefixes | 'older-version'
+}
+
 interface NodeCacheMisses {
   readonly name: string
   readonly entries: number
   readonly hits: number
+  /** Nodes of the previous version do not send it. */
+  readonly stale?: number
   readonly misses: ByCause
 }
 
-export interface CacheMisses {
+/** The reads of one cache. It has the prefixes if only this cache was requested, and a node could list them. */
+export interface CacheMisses extends Partial<MissPrefixes> {
   readonly name: string
   readonly keys: number
   readonly hits: number
+  /** The number of hits that found a stale value. */
+  readonly stale: number
   readonly misses: number
   readonly hitRatio: number
+  /** The fraction of the reads that found a stale value. It is a part of `hitRatio`. */
+  readonly staleRatio: number
   /** The number of misses for each cause. */
   readonly causes: ByCause
   /** The fraction of the misses for each cause. */
   readonly shares: ByCause
   /** The cause of the most misses. Undefined if there are none. */
   readonly mainCause: MissCause | undefined
-  /** One sentence that says what would help. Undefined if there are no misses. */
+  /** What would help. Undefined if the cache is healthy. */
   readonly advice: string | undefined
   /** Whether evictions cause at least a third of the misses. */
   readonly isShortOfMemory: boolean
@@ -57,21 +74,21 @@ export interface FleetMisses {
   /** Whether the access token may read only some of the requested caches. */
   readonly restricted: boolean
   readonly missing: readonly MissingNode[]
+  /** The nodes whose hits and misses are included, but that are too old to report stale reads and prefixes. */
+  readonly outdated: readonly string[]
 }
 
 /** The most caches in an answer, and in the notice of `doctor`. */
 const explainedCachesMax = 1_000
 const noticedCachesMax = 5
 
-const adviceByCause: Readonly<Record<MissCause, string>> = {
-  evicted: 'Entries are evicted before they are read, so add memory: raise RINGHOLD_MEMORY or add a node.',
-  expired: 'Entries expire before they are read, so use a longer TTL if older values are acceptable.',
-  deleted:
-    'Entries are deleted or invalidated before they are read, so look for a job or client that removes too many.',
-  never:
-    'The keys were never written or left long ago, so unless the cache is still warming up, check that readers and writers use the same cache name and keys.',
-}
-const emptyCacheAdvice = 'The cache is read but has no entries, so check for a mistyped cache name or a missing writer.'
+/** A cache is healthy if this share of its reads finds a fresh value, unless it is short of memory. */
+const healthyRatioMin = 0.85
+
+const emptyCacheAdvice =
+  'The cache is read but has no entries, so check for a mistyped cache name, a missing writer, or reads of rows that do not exist (cache those with missingTtlMs).'
+const staleAdvice =
+  'Many hits are stale values. With staleIfErrorMs, these calls wait for the database, so the TTL is too short. With staleMs, they are expected.'
 
 /** Returns the recent misses of all caches that the access token may read, or of one cache. Rejects like `askFleet`. */
 export async function gatherMisses(
@@ -80,7 +97,11 @@ export async function gatherMisses(
   cache?: string,
 ): Promise<FleetMisses> {
   if (cache !== undefined) checkCacheName(cache)
-  return mergeMisses(await askFleet(seeds, options, (target) => fetchMisses(target, options, cache)))
+  const ask = async (target: Target): Promise<NodeReply> => ({
+    ...(await fetchMisses(target, options, cache)),
+    ...(cache !== undefined && { byPrefix: await fetchPrefixes(target, options, cache) }),
+  })
+  return mergeMisses(await askFleet(seeds, options, ask))
 }
 
 /** Returns the notice of `doctor` about caches that are short of memory, if there are any. It never rejects. */
@@ -92,16 +113,33 @@ function fetchMisses(target: Target, options: RequestOptions, cache?: string): P
   return fetchJson(target, `/v1/misses${cache === undefined ? '' : `?cache=${encodeURIComponent(cache)}`}`, options)
 }
 
-export function mergeMisses({ fleet, answers, missing }: FleetAnswers<NodeMisses>): FleetMisses {
+async function fetchPrefixes(
+  target: Target,
+  options: RequestOptions,
+  cache: string,
+): Promise<NodeMissPrefixes | 'older-version'> {
+  try {
+    return await fetchJson(target, `/v1/misses/${encodeURIComponent(cache)}/prefixes`, options)
+  } catch (error) {
+    if (error instanceof RingholdError && error.code === 'RINGHOLD_ROUTE_NOT_FOUND') return 'older-version'
+    throw error
+  }
+}
+
+export function mergeMisses({ fleet, answers, missing }: FleetAnswers<NodeReply>): FleetMisses {
   const byName = new Map<string, NodeCacheMisses[]>()
   for (const part of answers.flatMap(({ answer }) => answer.caches))
     byName.set(part.name, [...(byName.get(part.name) ?? []), part])
   const truncated = answers.some(({ answer }) => answer.truncated)
+  const samples = answers.flatMap(({ answer: { byPrefix } }) => (typeof byPrefix === 'object' ? byPrefix : []))
   const caches = [...byName]
     .map(([name, parts]) =>
       explain(name, parts, missing.length === 0 && (!truncated || parts.length === answers.length)),
     )
     .filter(({ hits, misses }) => hits + misses > 0)
+    .map((cache) =>
+      samples.length === 0 ? cache : { ...cache, ...mergeMissPrefixes(samples, needsPrefixAdvice(cache)) },
+    )
     .sort((a, b) => b.misses - a.misses || (a.name < b.name ? -1 : 1))
   return {
     fleet,
@@ -110,7 +148,16 @@ export function mergeMisses({ fleet, answers, missing }: FleetAnswers<NodeMisses
     truncated: truncated || caches.length > explainedCachesMax,
     restricted: answers.some(({ answer }) => answer.restricted),
     missing,
+    outdated: answers.filter(({ answer }) => isOutdated(answer)).map(({ node }) => node),
   }
+}
+
+function needsPrefixAdvice({ advice }: CacheMisses): boolean {
+  return advice !== undefined && advice !== emptyCacheAdvice
+}
+
+function isOutdated({ byPrefix, caches }: NodeReply): boolean {
+  return byPrefix === 'older-version' || caches.some(({ stale }) => stale === undefined)
 }
 
 /** Adds up the nodes' counts for one cache. Unless `isComplete`, the cache may have entries on other nodes. */
@@ -118,19 +165,38 @@ function explain(name: string, parts: readonly NodeCacheMisses[], isComplete: bo
   const sumOf = (countOf: (part: NodeCacheMisses) => number) => parts.reduce((sum, part) => sum + countOf(part), 0)
   const keys = sumOf(({ entries }) => entries)
   const hits = sumOf((part) => part.hits)
-  const causes = byCause((cause) => sumOf((part) => part.misses[cause]))
-  const misses = missCauses.reduce((sum, cause) => sum + causes[cause], 0)
+  const stale = sumOf((part) => part.stale ?? 0)
+  const causes = sumByCause(parts.map((part) => part.misses))
+  const misses = missCountOf(causes)
+  const reads = hits + misses
   const shares = byCause((cause) => causes[cause] / Math.max(1, misses))
-  const mainCause = misses === 0 ? undefined : missCauses.reduce((a, b) => (causes[b] > causes[a] ? b : a))
+  const mainCause = misses === 0 ? undefined : mainCauseOf(causes)
   const isShortOfMemory = misses > 0 && 3 * causes.evicted >= misses
-  const isUnwritten = isComplete && keys + hits === 0 && causes.never === misses
-  const advice = mainCause && (isUnwritten ? emptyCacheAdvice : adviceByCause[isShortOfMemory ? 'evicted' : mainCause])
-  const hitRatio = hits / (hits + misses)
-  return { name, keys, hits, misses, hitRatio, causes, shares, mainCause, advice, isShortOfMemory }
+  const ratios = { hitRatio: hits / reads, staleRatio: stale / reads }
+  const counted = { name, keys, hits, stale, misses, ...ratios, causes, shares, mainCause, isShortOfMemory }
+  return { ...counted, advice: adviceOf(counted, isComplete) }
 }
 
-function byCause(numberOf: (cause: MissCause) => number): ByCause {
-  return Object.fromEntries(missCauses.map((cause) => [cause, numberOf(cause)])) as ByCause
+/** Advises on the misses and on the stale values, on each if it has a third of the reads that found no fresh value. */
+function adviceOf(cache: Omit<CacheMisses, 'advice'>, isComplete: boolean): string | undefined {
+  const { keys, hits, stale, misses, causes, isShortOfMemory } = cache
+  if (isComplete && keys + hits === 0 && causes.never === misses) return emptyCacheAdvice
+  const isHealthy = hits - stale >= healthyRatioMin * (hits + misses)
+  const matters = (count: number) => !isHealthy && 3 * count >= misses + stale
+  const sentences = matters(stale) ? [staleAdvice] : []
+  if (isShortOfMemory) sentences.unshift(adviceByCause.evicted)
+  else if (matters(misses)) sentences.unshift(adviceByCause[mainCauseOf(causes)])
+  return sentences.join(' ') || undefined
+}
+
+/** Returns one sentence for each way in which the stale reads and the prefixes are incomplete. */
+export function missDetailNotes({ outdated, caches }: FleetMisses): string[] {
+  const notes = outdated.map(
+    (node) => `The stale reads and the prefixes leave out ${node}, which runs an older version: upgrade it.`,
+  )
+  if (caches.some(({ isSampleSmall }) => isSampleSmall))
+    notes.push('So many caches have misses that the shares of the prefixes are rough, and small ones count as other.')
+  return notes
 }
 
 export function evictionNoticesOf(replies: FleetAnswers<NodeMisses>): Finding[] {

@@ -282,6 +282,7 @@ const routes: Readonly<Record<string, Row>> = {
   'GET /v1/clients': totals(http('GET /v1/clients?sort=age&limit=1')),
   'DELETE /v1/members/:name': http('DELETE /v1/members/unknown'),
   'GET /v1/misses': http('GET /v1/misses', byCache),
+  'GET /v1/misses/:cache/prefixes': http('GET /v1/misses/:cache/prefixes'),
   'GET /v1/events': events,
   'POST /v1/channels/:channel': http('POST /v1/channels/unheard', { json: 1 }),
   'GET /v1/channels/:channel': subscription('/v1/channels/over-http'),

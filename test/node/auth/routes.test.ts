@@ -52,6 +52,7 @@ const needs: Readonly<Record<string, RequiredScope>> = {
   'GET /v1/caches/:cache/keys': { scope: 'read' },
   'GET /v1/keys': { scope: 'read' },
   'GET /v1/misses': any,
+  'GET /v1/misses/:cache/prefixes': { scope: 'read' },
   'GET /v1/key-sizes': { scope: 'read' },
   'GET /v1/caches/:cache/count': { scope: 'read' },
   'DELETE /v1/caches/:cache/keys': { scope: 'write' },

@@ -87,6 +87,7 @@ const reads = (method: string): Row[] => [
     `${cache}/count?prefix=k`,
     '/v1/keys?caches=shop&end=9000',
     '/v1/misses',
+    '/v1/misses/shop/prefixes',
     '/v1/key-sizes?biggest=5',
     '/v1/topology',
     '/v1/explain/shop/k',

@@ -32,7 +32,7 @@ import { ttlMsLeft } from '../replication/hit-sink.ts'
 import { NodeCommand } from '../replication/node-command.ts'
 import type { Patch } from '../replication/patch.ts'
 import { commandCountOf, keyBatchAt } from '../replication/wire/program-head.ts'
-import { freshOf } from '../store/content-types.ts'
+import { freshOf, isStale } from '../store/content-types.ts'
 import { type Entry, nowhere } from '../store/store.ts'
 import { KeyState } from './key-state.ts'
 import { scriptWorkMax } from './lua/limits.ts'
@@ -88,7 +88,7 @@ class RunningBatch {
   /** The largest value that the client reads. */
   readonly #valueBytesMax: number
   readonly #writer = new FrameWriter(256)
-  readonly #counts = { hits: 0, misses: 0, sets: 0, deletes: 0, denials: 0 }
+  readonly #counts = { hits: 0, misses: 0, staleHits: 0, sets: 0, deletes: 0, denials: 0 }
   #entry: BatchEntry | undefined
   #version: Version | undefined
   #effect: WriteEffect = 'touch'
@@ -108,7 +108,7 @@ class RunningBatch {
   }
 
   get result(): OperationResult {
-    const { hits, misses, sets, deletes, denials } = this.#counts
+    const { hits, misses, staleHits, sets, deletes, denials } = this.#counts
     const version = this.#version
     return {
       isWritten: version !== undefined,
@@ -116,6 +116,7 @@ class RunningBatch {
       reply: this.#writer.bytes.slice(),
       hits,
       misses,
+      staleHits,
       denials,
       fullness: this.#fullness,
       batch: version === undefined ? undefined : { version, sets, deletes },
@@ -129,7 +130,7 @@ class RunningBatch {
     const { answer, write, denials = 0 } = this.#attempt(command, isTyped, present)
     const isAccepted = write !== undefined && command.ack === 'none'
     if (!this.#respond(command.id, isAccepted ? { type: 'accepted' } : answer)) return false
-    if (command.type === 'get') this.#counts[(command.isWhole ? this.#entry : present) ? 'hits' : 'misses']++
+    if (command.type === 'get') this.#countRead(command.isWhole ? this.#entry : present)
     this.#counts.denials += denials
     if (write === undefined) return true
     if (write.entry !== undefined) this.#counts.sets++
@@ -140,6 +141,11 @@ class RunningBatch {
     else if (write.effect !== 'touch' && this.#effect !== 'overwrite') this.#effect = write.effect
     if (write.effect !== 'touch' && !isTyped) this.#fullness = undefined
     return true
+  }
+
+  #countRead(entry: BatchEntry | undefined): void {
+    this.#counts[entry ? 'hits' : 'misses']++
+    if (entry && isStale(entry, this.#context.now)) this.#counts.staleHits++
   }
 
   #attempt(command: NodeCommand, isTyped: boolean, present: BatchEntry | undefined): Step {

@@ -82,6 +82,12 @@ export function withTags(tags: Uint8Array, value: Uint8Array): Uint8Array {
   return bytes
 }
 
+/** Returns whether an entry is a value that is kept past its TTL. A cached miss is not. */
+export function isStale({ contentType, expiresAt }: Pick<Entry, 'contentType' | 'expiresAt'>, now: number): boolean {
+  const staleMs = staleMsOf(contentType)
+  return staleMs !== undefined && expiresAt !== undefined && expiresAt - staleMs <= now
+}
+
 /** Returns why ordinary reads miss an entry that `freshOf` hides. */
 export function absenceOf({ contentType }: Pick<Entry, 'contentType'>): 'never' | 'expired' {
   return contentType === missingType ? 'never' : 'expired'

@@ -35,13 +35,15 @@ test('an access token sees the misses of exactly the caches that it may read, an
   for (const cache of ['private', 'shop']) await ask(`/v1/caches/${cache}/keys/hidden-key`, 0)
   await ask('/v1/caches/unread/keys/hidden-key', 0, 'PUT')
   for (const user of [undefined, 99])
-    for (const path of ['/v1/misses', '/v1/misses?cache=shop', '/metrics']) t.equal((await ask(path, user)).status, 401)
+    for (const path of ['/v1/misses', '/v1/misses?cache=shop', '/v1/misses/shop/prefixes', '/metrics'])
+      t.equal((await ask(path, user)).status, 401)
   for (const [user, [grants, expected]] of Object.entries(visible).entries()) {
     const { text } = await ask('/v1/misses', user)
     const names = (JSON.parse(text) as NodeMisses).caches.map(({ name }) => name)
     t.strictSame(names, expected, grants)
     t.notMatch(text + (await ask('/metrics', user)).text, 'hidden-key')
-    t.equal((await ask('/v1/misses?cache=private', user)).status, expected.includes('private') ? 200 : 403, grants)
+    for (const path of ['/v1/misses?cache=private', '/v1/misses/private/prefixes'])
+      t.equal((await ask(path, user)).status, expected.includes('private') ? 200 : 403, grants)
   }
 })
 
@@ -60,7 +62,8 @@ test('with the most caches and with made-up names, the misses and the metrics st
   const before = await series()
   t.equal(before.length, 200)
   t.equal(before[1], 'ringhold_cache_reads_total{cache="busy",result="miss"} 2')
-  for (let at = 0; at < 5_000; at++) cacheReads.of(`${at}`.padStart(64, 'x')).addMisses('never', 1)
+  for (let at = 0; at < 5_000; at++)
+    cacheReads.of(`${at}`.padStart(64, 'x')).addMisses('never', 1, { bytes: key, from: 0, to: 1 })
   t.strictSame(await series(), before, 'made-up names add no series')
   t.ok(cacheReads.counts.size <= 2_000)
   const text = await get('/v1/misses')

@@ -45,7 +45,7 @@ test('reads of ever new cache names keep the read counts bounded, and keep those
   reads.of('busy').total.hits += 2
   let largest = 0
   for (let at = 0; at < 5_000; at++) {
-    reads.of(`c${at}`).addMisses('never', 1)
+    reads.of(`c${at}`).addMisses('never', 1, { bytes: Buffer.from('k'), from: 0, to: 1 })
     largest = Math.max(largest, reads.counts.size)
   }
   t.equal(largest, 2_000)

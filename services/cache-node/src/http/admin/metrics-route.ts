@@ -321,6 +321,12 @@ function addCacheReads(add: Add, { counts }: CacheReads): void {
       [missesOf(total), { cache, result: 'miss' }],
     ]),
   )
+  add(
+    'ringhold_cache_stale_hits_total',
+    'counter',
+    `Hits that found a stale value, for each of the ${cachesMax} most read caches.`,
+    ...busiest.map(([cache, { total }]): Sample => [total.stale, { cache }]),
+  )
 }
 
 function addAccounts(add: Add, { accounts, borrowedBytes, failedAssertions }: NodeStats): void {

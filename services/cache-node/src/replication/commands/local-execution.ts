@@ -18,6 +18,7 @@ import {
 } from '@ringhold/sdk/internal/protocol'
 import type { LeaseResult, Leases } from '../../leases/leases.ts'
 import { CacheReads } from '../../observability/cache-reads.ts'
+import { isStale } from '../../store/content-types.ts'
 import type { AbsenceReason } from '../../store/store.ts'
 import { BlockAllocator } from '../block-allocator.ts'
 import type { ReplicationContext } from '../context.ts'
@@ -177,11 +178,15 @@ export class LocalExecution {
     if (ofCache !== undefined && found !== 'hit') {
       counters.misses++
       ofCache.misses++
-      if (!command.isDuplicate) ofCache.addMisses(found, 1)
+      if (!command.isDuplicate) ofCache.addMisses(found, 1, command)
     } else if (ofCache !== undefined && !sink.isDeferred) {
       counters.hits++
       ofCache.hits++
       if (!command.isDuplicate) ofCache.total.hits++
+      if (command.isWhole && isStale(sink, now)) {
+        counters.staleHits++
+        if (!command.isDuplicate) ofCache.total.stale++
+      }
     }
     if (found !== 'hit') return { outcome: misses[found], by: self }
     return own === undefined ? HIT_IN_SINK : { outcome: own.take(), by: self }
@@ -273,6 +278,8 @@ export class CommandCheck {
 /** Monotonic command counters, which the replication engine increments and /v1/stats reports. */
 export interface Counters {
   hits: number
+  /** The number of hits that found a stale value. */
+  staleHits: number
   misses: number
   /** The number of values written. */
   sets: number
@@ -294,6 +301,7 @@ export interface Counters {
 export function newCounters(): Counters {
   return {
     hits: 0,
+    staleHits: 0,
     misses: 0,
     sets: 0,
     deletes: 0,

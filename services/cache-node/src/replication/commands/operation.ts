@@ -72,6 +72,8 @@ export interface OperationResult {
   /** The numbers of cache hits and misses to add to the node's statistics. */
   readonly hits: number
   readonly misses: number
+  /** The number of hits that found a stale value, which only a key batch can read. */
+  readonly staleHits?: number
   /**
    * The number of calls that a rate limiter has denied. They count only when the reply becomes final, because the
    * operation runs again if its write, or the write on which its held reply rests, fails.
@@ -263,7 +265,8 @@ export class Operations {
     return isWhole ? entry : undefined
   }
 
-  #count({ cache, type, isDuplicate }: NodeCommand, { hits, misses, batch, entry }: OperationResult): void {
+  #count(command: NodeCommand, { hits, misses, staleHits = 0, batch, entry }: OperationResult): void {
+    const { cache, type, isDuplicate } = command
     const { counters } = this.#options
     if (batch !== undefined) {
       // The last write is counted when it is applied.
@@ -273,12 +276,14 @@ export class Operations {
     if (hits + misses === 0) return
     const ofCache = counters.cacheReads.of(cache)
     counters.hits += hits
+    counters.staleHits += staleHits
     counters.misses += misses
     ofCache.hits += hits
     ofCache.misses += misses
     if (type === 'get' && isDuplicate) return
     ofCache.total.hits += hits
-    ofCache.addMisses(this.#absence, misses)
+    ofCache.total.stale += staleHits
+    ofCache.addMisses(this.#absence, misses, command)
   }
 }
 

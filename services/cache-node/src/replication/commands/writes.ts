@@ -274,7 +274,12 @@ export class Writes {
     if (command.type !== 'take' && command.type !== 'get-and-touch') return result
     const ofCache = this.#options.counters.cacheReads.of(command.cache)
     if ('entry' in derived) ofCache.total.hits++
-    else ofCache.addMisses(entry === undefined ? (store.missReason(command, now) ?? 'never') : absenceOf(entry), 1)
+    else
+      ofCache.addMisses(
+        entry === undefined ? (store.missReason(command, now) ?? 'never') : absenceOf(entry),
+        1,
+        command,
+      )
     return result
   }
 
