@@ -42,6 +42,12 @@ test("the console's keys", async (t) => {
     ...range(20, (at) => `page:${at}:draft`),
     'page:v2',
   ])
+  await inCache('a long key takes three lines of the list, and its title has all of it', 'pages', async (t, page) => {
+    const keyOf = (start) => page.locator(`.entries button[title^="${start}"]`).first()
+    const [short, long] = [await keyOf('page:1:').boundingBox(), await keyOf('page:/search').boundingBox()]
+    t.equal(Math.round(long.height / short.height), 3)
+    t.ok((await keyOf('page:/search').getAttribute('title')).startsWith(longStart.slice(0, 447)))
+  })
   await inCache('no key is deleted by the hash in its shortened name', 'pages', async (t, page) => {
     const dialogs = answerDialogs(page)
     const skipped = '20 keys of over 512 bytes could not be compared'
