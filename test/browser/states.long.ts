@@ -167,6 +167,7 @@ test('the console of a local fleet', async (t) => {
       await page.reload()
       await openView(page, 'events')
       await page.getByText('No node responds to the console.').first().waitFor()
+      await page.getByText('No node is reporting now, so the latest events may be missing.').waitFor()
       for (const view of ['overview', 'events', 'experiment']) {
         await openView(page, view)
         await page.getByText(/Start a node here, or run: RINGHOLD_STATE_DIR=\S+ .* start node-1$/).waitFor()

@@ -25,6 +25,7 @@ export function events(live: Live): ViewPart {
       revision = eventsRevision
       lines.update(reply.lines)
       if (reply.reporters.length > 0) status.show(`Reported by ${listText(reply.reporters)}.`)
+      else if (reply.lines.length > 0) status.show('No node is reporting now, so the latest events may be missing.')
       else status.show('Waiting for a node to send its events …', 'loading')
     } catch (error) {
       status.show((error as Error).message, 'bad')
