@@ -18,7 +18,8 @@ const eventsOn = (page) =>
     )
 const textsOn = async (page, pattern) =>
   (await eventsOn(page)).map(({ text }) => text).filter((text) => pattern.test(text))
-const outagesOn = (page, name) => textsOn(page, new RegExp(`^${name} is (dead|alive)`))
+const outagesOn = async (page, name) =>
+  (await textsOn(page, new RegExp(`^${name} is (dead|alive)`))).map((text) => text.replace(/ It was .*/, ''))
 const isListedAs = (page, name, status) =>
   until(async () => (await outagesOn(page, name)).at(-1) === `${name} is ${status}.`, `${name} is listed as ${status}`)
 
@@ -59,6 +60,7 @@ test("Events is the fleet's history, and a silent node delays nothing", async (t
       await page.reload()
       await isListedAs(page, 'node-1', 'alive')
       t.strictSame(await outagesOn(page, 'node-1'), ['node-1 is alive.', 'node-1 is dead.', 'node-1 is alive.'])
+      t.match(await textsOn(page, /^node-1 .* unreachable/), [/It was unreachable for about \d+ s\.$/])
     })
 
     await t.test('the headline does not call a fleet healthy that has declared a node dead', (t) =>
@@ -122,6 +124,20 @@ test("Events is the fleet's history, and a silent node delays nothing", async (t
       t.strictSame(await textsOn(page, /“/), ['Cache “pages” was cleared.', 'Invalidated 1 tag in cache “shop”.'])
       await page.setViewportSize({ width: 320, height: 800 })
       await checkView(t, page, 'events')
+    })
+
+    await t.test('a pause of all nodes is listed with its duration', async (t) => {
+      const signalAll = (signal) => {
+        for (const name of names) process.kill(fleet.node(name).pid, signal)
+      }
+      signalAll('SIGSTOP')
+      await page
+        .getByText('No node is reporting now')
+        .waitFor()
+        .finally(() => signalAll('SIGCONT'))
+      await page.getByText('The console reaches the fleet again.').waitFor()
+      const [lost, found] = (await eventsOn(page)).filter(({ text }) => /console/.test(text)).slice(-2)
+      t.match(found.text, `It was unreachable for about ${Math.round((found.at - lost.at) / 1_000)} s.`)
     })
   }
   await withPage(t, browser, { use })

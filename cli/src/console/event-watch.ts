@@ -2,7 +2,7 @@
 import { followEvents, type RequestOptions } from '../fleet/node-api.ts'
 import { byName, type Survey } from '../fleet/survey.ts'
 import { type FleetIdentity, isSameFleet, type Target } from '../fleet/target.ts'
-import { type EventReport, FleetHistory, type HistoryLine } from './fleet-history.ts'
+import { type EventReport, FleetHistory, type HistoryLine, roughDurationText } from './fleet-history.ts'
 
 /** Timeout for opening a stream. */
 const timeoutMs = 5_000
@@ -26,7 +26,8 @@ export class EventWatch {
   >()
   #identity: FleetIdentity | undefined
   #era = 0
-  #isLost = false
+  /** While no node responds, the time since when, in milliseconds since the Unix epoch. */
+  #lostAt: number | undefined
 
   /** Changes whenever the result of `read` may have changed. */
   get revision(): string {
@@ -44,8 +45,12 @@ export class EventWatch {
 
   /** Opens a stream to each responding member that has none. A new stream repeats the events that were missed. */
   follow({ identity, members }: Survey, options: RequestOptions): void {
-    if (this.#isLost) this.#history.note('The console reaches the fleet again.', Date.now())
-    this.#isLost = false
+    if (this.#lostAt !== undefined) {
+      const now = Date.now()
+      const duration = roughDurationText(now - this.#lostAt)
+      this.#history.note(`The console reaches the fleet again. It was unreachable for ${duration}.`, now)
+    }
+    this.#lostAt = undefined
     if (identity.fleetIds?.length) {
       if (this.#identity && !isSameFleet(this.#identity, identity)) {
         this.#era++
@@ -63,11 +68,11 @@ export class EventWatch {
     for (const { name, target } of responding) if (!this.#streams.has(name)) void this.#open(name, target, options)
   }
 
-  /** Records that no node responds. */
-  lose(): void {
-    if (this.#identity && !this.#isLost) {
-      this.#history.note('No node responds to the console.', Date.now())
-      this.#isLost = true
+  /** Records that no node has responded to a poll that has waited for `waitedMs`. */
+  lose(waitedMs: number): void {
+    if (this.#identity && this.#lostAt === undefined) {
+      this.#lostAt = Date.now() - Math.round(waitedMs)
+      this.#history.note('No node responds to the console.', this.#lostAt)
     }
     this.close()
   }

@@ -210,10 +210,12 @@ export class FleetFeed {
     // The processes come first, so that a snapshot never shows a node as alive after its process has ended.
     const processes = await this.#fetchProcesses()
     const { session } = this
+    const polledAt = performance.now()
     const poll = await this.#poll().catch((error: Error) => error)
     this.#isWorking = false
     // A poll that began with the previous access token may have names that the current one must not see.
     if (this.#isClosed || session !== this.session) return this.#schedule(0)
+    if (poll instanceof NoNodesError) this.#events.lose(performance.now() - polledAt)
     this.#last = { ...this.#stateOf(poll, processes), processes }
     this.#lastStartedAt = startedAt
     const tookMs = performance.now() - startedAt
@@ -255,7 +257,6 @@ export class FleetFeed {
       return { picture: this.#snapshotOf(poll) }
     } catch (error) {
       this.#silences.update([])
-      if (error instanceof NoNodesError) this.#events.lose()
       return { loss: lossOf(error as Error, this.#token !== undefined, processes) }
     }
   }

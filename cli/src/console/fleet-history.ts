@@ -11,7 +11,7 @@
  */
 import { wallMsOf } from '@ringhold/cache-node/internal/settings'
 import { type Status, statuses } from '@ringhold/sdk/internal/membership'
-import { plural } from '../output/format.ts'
+import { durationText, plural } from '../output/format.ts'
 
 /** The number of events of each type that are kept, so that many invalidations cannot push out an outage. */
 export const eventsMax = 500
@@ -89,7 +89,7 @@ export class FleetHistory {
   /** The events, newest first. */
   get lines(): HistoryLine[] {
     const sorted = [...this.#kept.values()].flat().sort((a, b) => a.at - b.at || a.id - b.id)
-    return changesAmong(sorted)
+    return withOutageTimes(changesAmong(sorted))
       .map(({ id, at, text }) => ({ id, at, text }))
       .reverse()
   }
@@ -197,6 +197,31 @@ function changesAmong(sorted: readonly Kept[]): Kept[] {
   })
 }
 
+/** Adds the duration of each outage, from the first suspicion, to the event with which its member returns. */
+function withOutageTimes(changes: readonly Kept[]): Kept[] {
+  const downSince = new Map<string, number>()
+  return changes.map((event) => {
+    const { report, era, at, text } = event
+    if (report?.type !== 'member') return event
+    const member = `${era} ${report.name}`
+    const since = downSince.get(member)
+    if (report.status === 'suspect' || report.status === 'dead') {
+      downSince.set(member, since ?? at)
+      return event
+    }
+    downSince.delete(member)
+    if (since === undefined || report.status === 'left' || report.status === 'forgotten') return event
+    return { ...event, text: `${text} It was unreachable for ${roughDurationText(at - since)}.` }
+  })
+}
+
+/** Formats a duration in whole seconds, because nodes and the console look for changes at most twice a second. */
+export function roughDurationText(ms: number): string {
+  const seconds = Math.round(ms / 1_000)
+  if (ms < 750) return 'less than a second'
+  return `about ${seconds < 120 ? `${seconds} s` : durationText(1_000 * seconds)}`
+}
+
 function rankOf({ status }: MemberChange): number {
   return status === 'forgotten' ? statuses.length : statuses.indexOf(status)
 }
@@ -214,8 +239,7 @@ function burstText(burst: EventReport & Burst): string {
     return type === 'move'
       ? `Rebalancing to ${node} started.`
       : `${node} is out of memory and started evicting entries.`
-  // A node looks at its counters twice a second, so it cannot measure more exactly.
-  const duration = burst.ms < 750 ? 'less than a second' : `about ${Math.round(burst.ms / 1_000)} s`
+  const duration = roughDurationText(burst.ms)
   const entries = plural(burst.entries, 'entry', 'entries')
   return type === 'move' ? `${entries} moved to ${node} in ${duration}.` : `${node} evicted ${entries} in ${duration}.`
 }

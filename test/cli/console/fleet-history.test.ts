@@ -60,10 +60,37 @@ test('an outage is listed once, at the time of its earliest report', async (t) =
   checkMerge(t, logs, [
     '10 a is dead.',
     '10 The ring has 2 nodes.',
-    '20 a is joining.',
+    '20 a is joining. It was unreachable for about 10 s.',
     '21 a is alive.',
     '21 The ring has 3 nodes.',
   ])
+})
+
+test('each outage lasts from the first suspicion until the member returns', async (t) => {
+  const log = logOf(
+    'b',
+    'p',
+    [1, member('a', 'suspect')],
+    [2, member('c', 'suspect')],
+    [2.5, member('c', 'alive', 2)],
+    [6, member('a', 'dead')],
+    [201, member('a', 'alive', 2)],
+    [300, member('a', 'suspect', 2)],
+    [303, member('a', 'alive', 3)],
+  )
+  checkMerge(
+    t,
+    [log],
+    [
+      '1 a is suspect.',
+      '2 c is suspect.',
+      '2.5 c is alive. It was unreachable for less than a second.',
+      '6 a is dead.',
+      '201 a is alive. It was unreachable for about 3m20s.',
+      '300 a is suspect.',
+      '303 a is alive. It was unreachable for about 3 s.',
+    ],
+  )
 })
 
 test('incarnations start again after a restart of the fleet, and after a member was forgotten', async (t) => {

@@ -38,5 +38,10 @@ export function events(live: Live): ViewPart {
 
 function lineOf({ at, text }: HistoryLine) {
   const time = el('time', { datetime: new Date(at).toISOString() }, clockText(at))
-  return { element: el('li', {}, time, text), update: () => undefined }
+  const words = new Text(text)
+  // The duration of an outage grows if an earlier report of it arrives late.
+  const update = (line: HistoryLine) => {
+    if (words.data !== line.text) words.data = line.text
+  }
+  return { element: el('li', {}, time, words), update }
 }
