@@ -19,7 +19,7 @@ const useMs = 120_000
 const people = 3_000
 const bytesMax = 150_000
 /** The height of each picture in pixels. A picture is named after its view, except for the editor of the Keys view. */
-const heights = { overview: 880, ring: 880, caches: 460, misses: 880, memory: 880, keys: 800, editor: 830 }
+const heights = { overview: 880, ring: 880, caches: 510, misses: 960, memory: 880, keys: 800, editor: 830 }
 const caches = { sessions: { ttlMs: 1_800_000, memoryShare: 0.2 }, pages: { ttlMs: 30_000, valueBytesMax: 262_144 } }
 
 const state = mkdtempSync(join(tmpdir(), 'ringhold-pictures-'))
@@ -81,6 +81,16 @@ async function visit(cache, id) {
   if (id % 100 === 20) await cache.cache('sesions').get(`session:${id}`)
   if (id % 10 === 1)
     await cache.cache('pages').getOrSet(`/profile/${id}`, () => '<p>Profile</p>'.repeat(200 + (id % 307)))
+  if (id % 10 === 3) await shop(cache.cache('shop'), id)
+}
+
+/** Reads with the usual faults: a TTL that is too short, rows that do not exist, and keys with a timestamp. */
+async function shop(cache, id) {
+  await cache.getOrSet(`shop:product:${id % 70}`, () => 'Lamp')
+  await cache.getOrSet(`shop:price:${id % 300}`, () => 19, { ttlMs: 500 })
+  await cache.getOrSet(`shop:rate:${id % 30}`, () => 1.1, { ttlMs: 100, staleIfErrorMs: 60_000 })
+  if (id % 20 === 3) await cache.getOrSet(`shop:coupon:${id}`, () => undefined)
+  if (id % 50 === 13) await cache.getOrSet(`shop:offers:${Date.now()}`, () => [], { ttlMs: 5_000 })
 }
 
 async function takePictures(url) {
@@ -97,6 +107,7 @@ async function takePictures(url) {
     if (view === 'memory') await page.getByRole('button', { name: 'Scan' }).click()
     await page.waitForSelector('main tbody tr')
     await page.waitForSelector('#condition[data-level="good"]')
+    if (view === 'misses') await page.getByRole('button', { name: 'Show prefixes of shop' }).click()
     if (view === 'ring') await page.fill('#ring-key', 'user:42')
     if (name === 'editor') await page.locator('tbody button').first().click()
     await page.setViewportSize({ width: 1100, height })
