@@ -2,7 +2,6 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from '#tap'
-import { root } from '../lockfiles/projects.ts'
 import { FreshFolder, printedBy } from './fresh-folder.ts'
 
 test('every example prints the output that its comments show', async (t) => {
@@ -13,9 +12,6 @@ test('every example prints the output that its comments show', async (t) => {
     const text = await readFile(join(folder.path, file), 'utf8')
     t.equal(await folder.run(['node', '--disable-warning=ExperimentalWarning', file]), printedBy(text), file)
   }
-  const strict = '--noEmit --strict --skipLibCheck --module nodenext --types node'.split(' ')
-  const tsc = [`${root}/node_modules/.bin/tsc`, ...strict, '--typeRoots', `${root}/node_modules/@types`]
-  t.equal(await folder.run([...tsc, 'opentelemetry.ts']), '', 'it compiles')
   // Run the k6 example on Node.js with the replacement modules in test/k6.
   const load = await folder.run(['node', join(import.meta.dirname, '../k6/run.ts'), 'k6/load.js'])
   t.match(load, '✓')

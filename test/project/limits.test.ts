@@ -94,6 +94,7 @@ const sources = readdirSync(new URL(nodeSources, root), { recursive: true, encod
 const otherSources = [
   'sdk/src/protocol/limits.ts',
   'sdk/src/collections/local-limits.ts',
+  'sdk/src/adapters/opentelemetry.ts',
   'cli/src/console/fleet-history.ts',
 ]
 const constants = new Map(

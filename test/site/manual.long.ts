@@ -155,7 +155,7 @@ test('the site', async (t) => {
 
   await t.test('the API reference has the public entry points, and the comments of methods', async (t) => {
     const read = (file: string) => readFileSync(join(output, 'api', file), 'utf8')
-    for (const entry of ['sdk', 'sdk/next', 'sdk/ring', 'sdk/socket.io'])
+    for (const entry of ['sdk', 'sdk/next', 'sdk/opentelemetry', 'sdk/ring', 'sdk/socket.io'])
       t.match(read('index.html'), `>@ringhold/${entry}<`)
     t.notMatch(read('index.html'), /sdk\/internal/)
     t.match(read('sdk/interfaces/Cache.html'), /id="withlock".*href="[^"]*\/using-the-sdk\.html#/s)

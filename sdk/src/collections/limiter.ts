@@ -7,6 +7,7 @@ import { type CountedSet, deleteCommand, minCopiesOf, storedKeyOf } from '../com
 import { checkOperation, RingholdError, type TokenRequest, takeTokens } from '../protocol/index.ts'
 import { keyBusyRetryMs, type ResultDecoder } from '../result-decoder.ts'
 import { deleteDecoder } from '../results.ts'
+import { type CommandTrace, isTraced, partOf, tracedDecision } from '../tracing/channels.ts'
 import { readNames, unchanged } from './collection.ts'
 import type { LocalLimits } from './local-limits.ts'
 import { type OperationCall, sendRead, sendWrite, writeDecoder } from './send.ts'
@@ -86,11 +87,20 @@ export class Limiter {
    * cause: the key's node has just failed or stalled, the waiting calls fit into one round trip, or the whole client
    * has reached `inFlightMax`.
    */
-  async consume(id: string, options: ConsumeOptions = noOptions): Promise<LimitResult> {
+  consume(id: string, options: ConsumeOptions = noOptions): Promise<LimitResult> {
+    return isTraced() ? this.#consumeTraced(id, options) : this.#consume(id, options, undefined)
+  }
+
+  async #consumeTraced(id: string, options: ConsumeOptions): Promise<LimitResult> {
+    const bucket = { cache: this.#context.target.cache, key: this.#keyOf(id) }
+    return await tracedDecision(bucket, (trace) => this.#consume(id, options, trace))
+  }
+
+  async #consume(id: string, options: ConsumeOptions, trace: CommandTrace | undefined): Promise<LimitResult> {
     const call = { context: this.#context, key: this.#keyOf(id), settings: this.#settingsOf(options, consumeNames) }
     const { limit, periodMs, burst } = this.#policy
     const { cost = 1 } = options
-    const operation = { type: 'limiter.consume', limit, periodMs, burst, cost } as const
+    const operation = partOf(trace, { type: 'limiter.consume', limit, periodMs, burst, cost } as const)
     const minCopies = minCopiesOf(options)
     // A limiter that fails open knows only its own process, so it waits behind a burst even if it only reads.
     if (cost === 0 || cost > burst) call.settings = { ...call.settings, waitsFor: 'bursts' }
@@ -100,7 +110,7 @@ export class Limiter {
       const denial = { allowed: false, limit, remaining: 0, retryAfterMs: periodMs, resetAfterMs: 0 }
       if (limit === 0 || burst === 0) return denial
       const deny = ({ remaining, resetAfterMs }: LimitResult) => ({ ...denial, remaining, resetAfterMs })
-      const denied = await sendRead(call, { ...operation, cost: 0 }, deny, undefined, denial)
+      const denied = await sendRead(call, partOf(trace, { ...operation, cost: 0 }), deny, undefined, denial)
       return denied ?? this.#consumeLocally(call, operation)
     }
     const result = await (cost === 0

@@ -23,10 +23,10 @@ export interface KeyTrace {
 /** What a read has found. 'stale' is a value of `getOrSet` that is past its `ttlMs`. */
 export type ReadOutcome = 'near-hit' | 'hit' | 'stale' | 'miss'
 
-/** How a call has ended, if it has read values or has failed open. */
-export type TraceOutcome = ReadOutcome | 'failed-open'
+/** How a call has ended, if it has read values, has asked a rate limiter or has failed open. */
+export type TraceOutcome = ReadOutcome | 'allowed' | 'denied' | 'failed-open'
 
-/** The outcomes from best to worst. */
+/** The outcomes of a read, from best to worst. */
 const outcomes: readonly (TraceOutcome | undefined)[] = [undefined, 'near-hit', 'hit', 'stale', 'miss', 'failed-open']
 
 /** The fields that a traced call has once it has ended. */
@@ -67,6 +67,8 @@ export interface CommandTrace extends TraceEnd {
   /** How many of a read's keys had a value, including a stale one, and how many had none. */
   hits?: number
   misses?: number
+  /** Whether `limiter.consume` has allowed the request, also if the call failed open. */
+  allowed?: boolean
 }
 
 /** The message that describes a retried command, with the error code that caused the retry. */
@@ -164,15 +166,44 @@ function hasSubscribers({ start, end, asyncStart, asyncEnd, error }: typeof comm
 export function traced<R>(list: readonly Command[], run: () => Promise<R>): Promise<R> {
   const [first] = list
   if (first === undefined) return run()
-  const trace = { command: commandNameOf(first), cache: first.cache, keys: list.map(({ key }) => key) }
+  const operation = typedOf(first)?.operation
+  const outer = operation && outerTraces.get(operation)
+  const trace = outer ?? { command: commandNameOf(first), cache: first.cache, keys: list.map(({ key }) => key) }
   traces ??= new WeakMap()
   for (const command of list) traces.set(command, trace)
-  return published(trace, (traceparent) => {
+  const send = (traceparent: string | undefined) => {
     if (traceparent !== undefined) {
       isInjected = true
       for (const command of list) traceparents.set(command, traceparent)
     }
     return run()
+  }
+  return outer === undefined ? published(trace, send) : send(parseTraceparent(outer.traceparent))
+}
+
+/** The trace of each operation whose call is published already. */
+const outerTraces = new WeakMap<object, CommandTrace>()
+
+/** Returns an operation, whose command then adds to the given trace, if any, instead of being published itself. */
+export function partOf<O extends object>(trace: CommandTrace | undefined, operation: O): O {
+  if (trace !== undefined) outerTraces.set(operation, trace)
+  return operation
+}
+
+/**
+ * Runs a call of a rate limiter, and publishes it with its decision. The trace spans the whole call, because the client
+ * can decide without a command, or after one has failed.
+ */
+export function tracedDecision<R extends { readonly allowed: boolean }>(
+  { cache, key }: KeyTrace,
+  decide: (trace: CommandTrace) => Promise<R>,
+): Promise<R> {
+  const trace: CommandTrace = { command: 'limiter.consume', cache, keys: [key] }
+  return published(trace, async () => {
+    const result = await decide(trace)
+    trace.allowed = result.allowed
+    trace.outcome ??= result.allowed ? 'allowed' : 'denied'
+    return result
   })
 }
 

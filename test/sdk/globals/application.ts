@@ -214,6 +214,8 @@ await use('socket.io', createAdapter({ name: '/', server: { encoder: {} }, socke
   ...{ doPublish: [{ type: 2 }], doPublishResponse: ['other', { type: 10, data: {} }], close: [] },
 })
 
+await useEntry('./opentelemetry', { stopTracing: [], startTracing: [] })
+
 const policy = { limit: 5, periodMs: 60_000 }
 const open: Sdk.Ringhold = await sdk.Ringhold.connect(options)
 const handles = { hash: open.hash('h', 'number'), members: open.memberSet('m'), scores: open.sortedSet('s') }
