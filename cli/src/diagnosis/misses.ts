@@ -177,12 +177,16 @@ function explain(name: string, parts: readonly NodeCacheMisses[], isComplete: bo
   return { ...counted, advice: adviceOf(counted, isComplete) }
 }
 
-/** Advises on the misses and on the stale values, on each if it has a third of the reads that found no fresh value. */
+/**
+ * Advises an unhealthy cache on its misses and on its stale values: on each if it makes the cache unhealthy by itself,
+ * or has a third of the reads that found no fresh value.
+ */
 function adviceOf(cache: Omit<CacheMisses, 'advice'>, isComplete: boolean): string | undefined {
   const { keys, hits, stale, misses, causes, isShortOfMemory } = cache
   if (isComplete && keys + hits === 0 && causes.never === misses) return emptyCacheAdvice
-  const isHealthy = hits - stale >= healthyRatioMin * (hits + misses)
-  const matters = (count: number) => !isHealthy && 3 * count >= misses + stale
+  const reads = hits + misses
+  const isTooMany = (count: number) => reads - count < healthyRatioMin * reads
+  const matters = (count: number) => isTooMany(count) || (isTooMany(misses + stale) && 3 * count >= misses + stale)
   const sentences = matters(stale) ? [staleAdvice] : []
   if (isShortOfMemory) sentences.unshift(adviceByCause.evicted)
   else if (matters(misses)) sentences.unshift(adviceByCause[mainCauseOf(causes)])

@@ -104,7 +104,7 @@ test('prefixes and stale reads on three nodes', async (t) => {
     await makeStale('rate')
     await rates.get('rate')
     t.match(await reportOf('rates'), { hits: 8, stale: 6, misses: 2, hitRatio: 0.8, staleRatio: 0.6 })
-    t.match((await call()).stdout, /STALE[\s\S]*^rates .* 80\.0 % +60\.0 %[\s\S]*^rates: Many .*TTL is too short/m)
+    t.match((await call()).stdout, /STALE[\s\S]*^rates .* 80\.0 % +60\.0 %[\s\S]*^rates: .*TTL is too short/m)
     const sumOf = (texts, pattern) => texts.reduce((sum, text) => sum + Number(pattern.exec(text)?.[1] ?? 0), 0)
     const metrics = await fromNodes('/metrics')
     t.equal(sumOf(metrics, /^ringhold_cache_stale_hits_total\{cache="rates"\} (\d+)/m), 6)
@@ -154,7 +154,8 @@ test('a healthy cache gets no advice, and another is advised on what matters', a
   t.equal(cacheOf(100, 15, 0).advice, undefined)
   t.match(cacheOf(84, 1, 16).advice, /^The keys .*other keys\.$/)
   t.match(cacheOf(100, 16, 0).advice, /^Many hits are stale.*staleIfErrorMs.*too short.*staleMs, they are expected\.$/)
-  t.match(cacheOf(50, 50, 50).advice, /^The keys .* Many hits are stale/)
+  for (const cache of [cacheOf(25, 25, 75), cacheOf(90, 10, 10)])
+    t.match(cache.advice, /^The keys .* Many hits are stale/)
 })
 
 test('the notes name the nodes of the previous version, and a small sample', async (t) => {
