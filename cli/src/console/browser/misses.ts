@@ -50,15 +50,15 @@ export function misses(live: Live): QuestionView {
 function cacheTable(select: (cache: string) => void): Table<CacheMisses> {
   return new Table<CacheMisses>({
     label: 'Misses by cause',
-    class: 'stacked',
+    class: 'stacked fitted',
     keyOf: ({ name }) => name,
     columns: [
       { title: 'Cache', value: ({ name }) => name, create: ({ name }) => keysLink({ cache: name }) },
-      numberColumn('Hit ratio', ({ hitRatio }) => hitRatio, percentText, 'slimmest'),
-      numberColumn('Stale', ({ staleRatio }) => staleRatio || undefined, percentText, 'slimmest'),
-      numberColumn('Misses', ({ misses }) => misses, countText, 'slim'),
+      numberColumn('Hit ratio', ({ hitRatio }) => hitRatio, percentText),
+      numberColumn('Stale', ({ staleRatio }) => staleRatio || undefined, percentText),
+      numberColumn('Misses', ({ misses }) => misses, countText),
       ...missCauses.map((cause) =>
-        shareColumn<CacheMisses>(causeTitles[cause], ({ shares }) => shares[cause] || undefined, 'slimmest'),
+        shareColumn<CacheMisses>(causeTitles[cause], ({ shares }) => shares[cause] || undefined),
       ),
       adviceColumn(select),
     ],
@@ -84,18 +84,19 @@ function adviceColumn(select: (cache: string) => void): TableColumn<CacheMisses>
 function prefixTable(): Table<PrefixRow> {
   return new Table<PrefixRow>({
     label: 'Prefixes that miss most',
-    class: 'stacked',
+    class: 'stacked fitted',
     keyOf: ({ prefix = '' }) => prefix,
     columns: [
       {
         title: 'Prefix',
+        class: 'medium',
         value: ({ prefix }) => prefix,
         create: ({ prefix }) => (prefix === undefined ? el('i', {}, 'other') : el('code', {}, visibleText(prefix))),
       },
       shareColumn('Share', ({ share }) => share, 'slim'),
       numberColumn('Misses', ({ misses }) => misses, countText, 'slim'),
-      textColumn('Main cause', ({ mainCause }) => causeTitles[mainCause], 'slim'),
-      textColumn('What would help', ({ advice = '–' }) => advice, 'wide small'),
+      textColumn('Main cause', ({ mainCause }) => causeTitles[mainCause]),
+      textColumn('What would help', ({ advice = '–' }) => advice, 'sentences small'),
     ],
   })
 }
