@@ -19,7 +19,7 @@ const useMs = 120_000
 const people = 3_000
 const bytesMax = 150_000
 /** The height of each picture in pixels. A picture is named after its view, except for the editor of the Keys view. */
-const heights = { overview: 880, ring: 880, caches: 510, misses: 960, memory: 880, keys: 800, editor: 830 }
+const heights = { overview: 880, ring: 880, caches: 510, misses: 980, memory: 880, keys: 800, editor: 830 }
 const caches = { sessions: { ttlMs: 1_800_000, memoryShare: 0.2 }, pages: { ttlMs: 30_000, valueBytesMax: 262_144 } }
 
 const state = mkdtempSync(join(tmpdir(), 'ringhold-pictures-'))
@@ -87,9 +87,9 @@ async function visit(cache, id) {
 /** Reads with the usual faults: a TTL that is too short, rows that do not exist, and keys with a timestamp. */
 async function shop(cache, id) {
   await cache.getOrSet(`shop:product:${id % 70}`, () => 'Lamp')
-  await cache.getOrSet(`shop:price:${id % 300}`, () => 19, { ttlMs: 500 })
+  await cache.getOrSet(`shop:price:${id % 300}`, () => 19, { ttlMs: 50 })
   await cache.getOrSet(`shop:rate:${id % 30}`, () => 1.1, { ttlMs: 100, staleIfErrorMs: 60_000 })
-  if (id % 20 === 3) await cache.getOrSet(`shop:coupon:${id}`, () => undefined)
+  if (id % 40 === 23) await cache.getOrSet(`shop:coupon:${id}`, () => undefined)
   if (id % 50 === 13) await cache.getOrSet(`shop:offers:${Date.now()}`, () => [], { ttlMs: 5_000 })
 }
 
