@@ -58,8 +58,8 @@ export interface EngineStats extends Readonly<Counters> {
   readonly lateInvalidations: number
   /**
    * The number of keys that were read and had a value, also in a near cache, and of those that had none. A key of
-   * `getOrSet` is a miss if the call waited for a load, so a stale value is a hit only if it was returned at once. A read
-   * that failed open counts as neither.
+   * `getOrSet` is a miss if the call waited for a load, so a stale value is a hit only if it was returned at once. A
+   * read that failed open counts as neither.
    */
   readonly hits: number
   readonly misses: number

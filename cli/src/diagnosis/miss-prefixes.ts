@@ -1,6 +1,6 @@
 /**
- * Finds the key prefixes that miss most in a cache, from the estimates of all nodes. A prefix can be a credential, as in
- * `<session>:data`, so it is shown only if it misses far more often than one visitor's keys do.
+ * Finds the key prefixes that miss most in a cache, from the estimates of all nodes. A prefix can be a credential, as
+ * in `<session>:data`, so it is shown only if it misses far more often than one visitor's keys do.
  */
 import {
   adviceByCause,

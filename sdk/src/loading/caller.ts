@@ -160,7 +160,7 @@ export class Caller {
     return waits
   }
 
-  /** Counts each key that was served at once as a hit, and each that waits for a load as a miss, unless it failed open. */
+  /** Counts a key that was served at once as a hit, and one that waits for a load as a miss, unless it failed open. */
   #countReads(waits: readonly LoadWait[]): void {
     let misses = 0
     for (const { requested } of waits) if (requested.found !== 'unreachable') misses++

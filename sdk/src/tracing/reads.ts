@@ -14,7 +14,7 @@ export class Reads {
     traceRead(command, outcome)
   }
 
-  /** Counts the keys of a loading call, whose reads are traced but not counted, because it can read a key repeatedly. */
+  /** Counts the keys of a loading call. Its reads do not count, because it can read a key repeatedly. */
   noteLoading(hits: number, misses: number): void {
     this.hits += hits
     this.misses += misses

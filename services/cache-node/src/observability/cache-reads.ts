@@ -55,7 +55,7 @@ export class ReadCounts {
     }
   }
 
-  /** Adds misses of a key to `total` and to the sample. The branches avoid a slow lookup by a computed property name. */
+  /** Adds a key's misses to `total` and the sample. The branches avoid a slow lookup by a computed property name. */
   addMisses(reason: AbsenceReason, count: number, key: ByteRange): void {
     if (reason === 'never') this.total.never += count
     else if (reason === 'evicted') this.total.evicted += count
