@@ -146,6 +146,8 @@ export class SmallNode {
   readonly preparedWithout: string[] = []
   /** The members that the engine has asked to probe. */
   readonly probed: string[] = []
+  /** The versions of the invalidations that the engine has reported. */
+  readonly invalidated: number[] = []
   readonly #net: SmallNet
   readonly #rings: RingOfView
   readonly #replies = new Map<number, (effect: ReplicationEffect & { type: 'reply' }) => void>()
@@ -254,6 +256,7 @@ export class SmallNode {
       else if (effect.type === 'filled') this.isFilled = true
       else if (effect.type === 'prepare-ring') this.preparedWithout.push(effect.without)
       else if (effect.type === 'probe') this.probed.push(effect.member)
+      else if (effect.type === 'invalidated') this.invalidated.push(effect.version)
       else if (effect.type === 'seek-dead') this.#seekDead()
       else if (effect.type === 'probe-refusing') this.#checkRefusal(effect.member)
       else if (effect.type === 'drain')

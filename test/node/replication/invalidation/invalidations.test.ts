@@ -374,3 +374,19 @@ test('a counter that was created after a clear keeps its value when it changes c
   net.run(1_500)
   t.equal(net.node('c').storedValue(key), '101')
 })
+
+test('each node reports a clear once, although its peers gossip it while it waits for a paused node', async (t) => {
+  const net = fleetWithKeys(['a', 'b', 'c'])
+  net.node('c').aheadMs = 50
+  net.node('c').set(net.keyOf('c', ['c']), 'new', { ack: 'one' })
+  const resumesAt = net.now + 800
+  net.fate = ({ to }) => (to === 'b' ? Math.max(1, resumesAt - net.now) : 1)
+  const cleared = clear(net, 'a')
+  net.run(700)
+  t.equal(cleared.error, undefined)
+  net.run(1_500)
+  t.equal(cleared.error, 'none')
+  const reported = [...net.nodes.values()].map(({ invalidated }) => invalidated)
+  const final = net.node('a').store.clearedVersion('default')
+  t.strictSame(reported, [[final], [final], [final]])
+})

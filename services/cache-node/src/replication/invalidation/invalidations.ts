@@ -212,8 +212,8 @@ export class Invalidator {
   #applyPhase(invalidations: readonly ReplicatedInvalidation[]): void {
     const { clock, now } = this.#context
     const isLateDuplicate = invalidations.every((each) => each.isFirstPhase && this.#isFinished(each))
-    if (!isLateDuplicate) this.#options.openRounds.note(invalidations, clock.last, now)
-    this.#apply(invalidations)
+    const endsRound = !isLateDuplicate && this.#options.openRounds.note(invalidations, clock.last, now)
+    this.#apply(invalidations, endsRound)
   }
 
   /**
@@ -227,7 +227,7 @@ export class Invalidator {
     )
   }
 
-  #apply(invalidations: readonly ReplicatedInvalidation[]): void {
+  #apply(invalidations: readonly ReplicatedInvalidation[], endsRound = false): void {
     const { store, clock, now, effects } = this.#context
     const clearedCaches = new Set<string>()
     const tagsByCache = new Map<string, number[]>()
@@ -254,7 +254,10 @@ export class Invalidator {
       if (tag === undefined) clearedCaches.add(cache)
       else if (tagsByCache.has(cache)) tagsByCache.get(cache)?.push(tag)
       else tagsByCache.set(cache, [tag])
-      if (!isFirstPhase) effects.push({ type: 'invalidated', cache, isOfTag: tag !== undefined, version })
+      // Peers pass on the first phase of a clear like a finished one, but only its second phase is reported.
+      const isUnfinished =
+        isFirstPhase || (tag === undefined && !endsRound && this.#options.openRounds.isClearing(cache))
+      if (!isUnfinished) effects.push({ type: 'invalidated', cache, isOfTag: tag !== undefined, version })
     }
     for (const cache of clearedCaches) this.#options.watches.cleared(cache)
     for (const [cache, tags] of tagsByCache) this.#options.watches.cleared(cache, tags)

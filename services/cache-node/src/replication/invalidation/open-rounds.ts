@@ -27,18 +27,27 @@ export class OpenRounds {
 
   /**
    * Starts tracking a two-phase invalidation when its first phase arrives, and stops at the second. `clock` is this
-   * node's hybrid logical clock on arrival.
+   * node's hybrid logical clock on arrival. Returns whether the message has ended a round.
    */
-  note(invalidations: readonly ReplicatedInvalidation[], clock: Version, now: number): void {
+  note(invalidations: readonly ReplicatedInvalidation[], clock: Version, now: number): boolean {
     const [first] = invalidations
-    if (first === undefined) return
+    if (first === undefined) return false
     const { version } = first
     if (!first.isFirstPhase) {
       const at = this.#rounds.findIndex((round) => isEndedBy(round, invalidations, version))
       if (at >= 0) this.#rounds.splice(at, 1)
-    } else if (!this.#rounds.some((round) => round.version === version)) {
-      this.#rounds.push({ invalidations, version, appliedUpTo: clock, until: now + 2 * broadcastMsMax })
+      return at >= 0
     }
+    if (!this.#rounds.some((round) => round.version === version))
+      this.#rounds.push({ invalidations, version, appliedUpTo: clock, until: now + 2 * broadcastMsMax })
+    return false
+  }
+
+  /** Returns whether a clear of the whole cache awaits its second phase. */
+  isClearing(cache: string): boolean {
+    return this.#rounds.some((round) =>
+      round.invalidations.some((each) => each.cache === cache && each.tag === undefined),
+    )
   }
 
   tick(now: number): void {
