@@ -61,6 +61,29 @@ test('a node whose outgoing connections are blocked never stops', async (t) => {
   }
 })
 
+test('pauses of half a second stop no node, even if one is silent or its outgoing connections are blocked', async (t) => {
+  for (const fault of ['silent', 'blocked']) {
+    underSeeds(t, 10, (seed, say) => {
+      const { fleet, node, peers } = fleetOf(3, { seed })
+      if (fault === 'silent') node.loseHost()
+      else block(fleet.firewalls, [node], peers)
+      // A shorter pause comes first, and makes the nodes wary.
+      peers[0].freeze()
+      fleet.run(250)
+      peers[0].thaw()
+      const [starved, observed] = fault === 'silent' ? [peers.slice(1), peers[0]] : [peers, node]
+      fleet.run(1_000)
+      for (let pause = 0; pause < 4; pause++) {
+        for (const peer of starved) peer.freeze()
+        fleet.run(500)
+        for (const peer of starved) peer.thaw()
+        fleet.run(fleet.draw([50, 400]))
+      }
+      t.strictSame(observed.happened('cut-off'), [], say(fault))
+    })
+  }
+})
+
 test('a request from a peer of the previous version counts as heard', async (t) => {
   const { fleet, node, peers } = fleetOf(3, { seed: 1, isPrevious: (name) => name !== 'node-0001' })
   block(fleet.firewalls, [node], peers)

@@ -15,6 +15,9 @@
  * requests. A round trip is a reply or an echo (echoes.ts). The reply to a request that the peer may have held, such as
  * an indirect probe or a wait for a lease, does not count. A peer of version 0.12 sends no echoes, so any of its
  * messages counts.
+ *
+ * A paused peer cannot be told from an outage, so its pause adds to the silence that had passed before it. A node that
+ * has lately been delayed, or has had a late reply, is therefore wary: it makes a round trip at almost every tick.
  */
 import type { Member } from '@ringhold/sdk/internal/membership'
 import type { MembershipCore } from './core.ts'
@@ -25,10 +28,16 @@ import { cutOffAfterMs } from './settings.ts'
 export const contactShare = 5 / 8
 /** After this share of `cutOffAfterMs`, each tick also looks for the messages of replication. */
 const otherTrafficShare = 1 / 4
+/** After this share of `cutOffAfterMs`, a wary node contacts one more peer at each tick. */
+const waryShare = 1 / 10
+/** A reply is late if it has taken this share of `cutOffAfterMs`. */
+const lateShare = 1 / 4
+/** How long a node stays wary after a delay. */
+const waryMs = 5_000
 
 export interface CutOffEvents {
-  /** Gossips with a member, unless a request to it is in flight. */
-  readonly contact: (member: string) => void
+  /** Gossips with a member, unless a request to it is in flight. Returns whether it has. */
+  readonly contact: (member: string) => boolean
 }
 
 /** A moment on both clocks of `MembershipCore`. */
@@ -46,6 +55,8 @@ export class CutOffDetector {
   #heard: Moment | undefined
   #ticked: Moment = { now: 0, awake: 0 }
   #hasContacted = false
+  /** The awake time until which the node is wary. */
+  #waryUntil = 0
 
   constructor(core: MembershipCore, events: CutOffEvents) {
     this.#core = core
@@ -67,7 +78,8 @@ export class CutOffDetector {
 
   /** Returns whether a tick at this awake time can be skipped. */
   isQuiet(awake: number): boolean {
-    return this.#silentMs(awake) < contactShare * cutOffAfterMs(this.#core.settings)
+    const share = awake < this.#waryUntil ? waryShare : contactShare
+    return this.#silentMs(awake) < share * cutOffAfterMs(this.#core.settings)
   }
 
   /** Returns whether the node has heard no peer since the given time, and will soon count as cut off if that lasts. */
@@ -91,6 +103,16 @@ export class CutOffDetector {
     this.#hear({ now: this.#core.now, awake: this.#core.awake })
   }
 
+  /** Records how long a peer has taken to reply to gossip. */
+  repliedAfter(ms: number): void {
+    if (ms >= lateShare * cutOffAfterMs(this.#core.settings)) this.delayed(this.#core.awake)
+  }
+
+  /** Records that this node or a peer was delayed at this awake time. */
+  delayed(awake: number): void {
+    this.#waryUntil = awake + waryMs
+  }
+
   tick(): void {
     const core = this.#core
     const { now, awake, settings } = core
@@ -100,11 +122,18 @@ export class CutOffDetector {
     this.#isOutdated = false
     if (this.#counted === 'none') return
     this.#check()
-    const mayLook = this.#heard === undefined || this.#silentMs(awake) >= otherTrafficShare * cutOffAfterMs(settings)
+    const share = this.#silentMs(awake) / cutOffAfterMs(settings)
+    const needsContact = !this.#hasContacted && !this.isQuiet(awake)
+    const mayLook = this.#heard === undefined || needsContact || share >= otherTrafficShare
     if (mayLook && ticked.awake > (this.#heard?.awake ?? 0) && this.#hasOtherTraffic(ticked.now)) this.#hear(ticked)
-    if (this.#hasContacted || this.isQuiet(awake)) return
-    this.#hasContacted = true
-    for (const peer of peersAcrossZones(core, settings.fanout)) if (this.counts(peer)) this.#events.contact(peer.name)
+    else if (needsContact) this.#contactPeers(share >= contactShare)
+  }
+
+  /** Contacts a few peers if the silence is long, and otherwise one. */
+  #contactPeers(isLong: boolean): void {
+    this.#hasContacted = isLong
+    for (const peer of peersAcrossZones(this.#core, this.#core.settings.fanout))
+      if (this.counts(peer) && this.#events.contact(peer.name) && !isLong) return
   }
 
   #silentMs(awake: number): number {

@@ -99,9 +99,11 @@ export class Disseminator {
     if (sent) this.#busy.add(name)
   }
 
-  /** Exchanges gossip with a member now, unless a gossip request to it is in flight. */
-  contactIfIdle(name: string): void {
-    if (!this.#busy.has(name)) this.contact(name)
+  /** Exchanges gossip with a member now, unless a gossip request to it is in flight. Returns whether it has. */
+  contactIfIdle(name: string): boolean {
+    if (this.#busy.has(name)) return false
+    this.contact(name)
+    return true
   }
 
   #round(): void {

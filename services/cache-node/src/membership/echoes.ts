@@ -27,13 +27,14 @@ export const delayedEchoesMax = 64
 const shares = {
   /** The node's own requests count as blocked after this long without a reply, which exceeds one gossip interval. */
   blocked: 7 / 8,
-  /** The silence at which a caller should call, normally and while the node's own requests are blocked. */
+  /** The silence at which a caller should call, while the node's own requests work. */
   call: 5 / 8,
-  callIfBlocked: 7 / 16,
   /** A peer echoes at once if the call would be due within this time. A caller that is this late is replaced. */
   margin: 1 / 4,
   /** The longest delay. The peer's next tick must come before the node takes it for a silence (unreached.ts). */
   longestDelay: 9 / 16,
+  /** The delay while the node's own requests are blocked. It is one tick, so that a pause of the callers stops no node. */
+  delayIfBlocked: 1 / 10,
 }
 
 export interface EchoEvents {
@@ -80,12 +81,13 @@ export class Echoes {
     const limitMs = cutOffAfterMs(settings)
     const marginMs = shares.margin * limitMs
     const isBlocked = awake - this.#repliedAt >= shares.blocked * limitMs
-    const leftMs = (isBlocked ? shares.callIfBlocked : shares.call) * limitMs - this.#cutOff.unheardMs
+    const leftMs = isBlocked ? 0 : shares.call * limitMs - this.#cutOff.unheardMs
     if (leftMs <= marginMs && echo !== 'prompt' && this.#cutOff.counts(from)) return { echoInMs: 0 }
     if (!this.#events.isOutside(from)) return undefined
     for (const [name, until] of this.#callers) if (name === from.name || awake >= until) this.#callers.delete(name)
     if (this.#callers.size >= (isBlocked ? settings.fanout : 1)) return undefined
-    const echoInMs = Math.round(Math.min(Math.max(leftMs, marginMs), shares.longestDelay * limitMs))
+    const delayMs = Math.min(Math.max(leftMs, marginMs), shares.longestDelay * limitMs)
+    const echoInMs = Math.round(isBlocked ? shares.delayIfBlocked * limitMs : delayMs)
     this.#callers.set(from.name, awake + echoInMs + marginMs)
     return { echoInMs }
   }
