@@ -1,6 +1,6 @@
 /** Tests faults of one direction: which of them stop a node, allow a takeover, or end a replica's hedged reads. */
 import { delayedEchoesMax } from '#node/membership/echoes.js'
-import { missingWritesMax } from '#node/membership/messages/message.js'
+import { type Gossip, missingWritesMax } from '#node/membership/messages/message.js'
 import { soughtMembersMax } from '#node/membership/reconnector.js'
 import { test } from '#tap'
 import { sampledCases } from '../sample.ts'
@@ -176,6 +176,20 @@ test('every replica learns of missed writes within a second, although no connect
   })
 })
 
+test('a node that returns just after it has declared its peers dead does not make them dead to each other', async (t) => {
+  underSeeds(t, 5, (seed, say) => {
+    const { fleet, node, peers } = fleetOf(5, { seed })
+    block(fleet.cuts, [node], peers)
+    block(fleet.cuts, peers, [node])
+    fleet.msUntil(() => node.membership.detectorCounts.deaths > 0, 60_000)
+    fleet.heal()
+    node.perform(node.membership.seekDead(node.clock.now()))
+    fleet.run(2_000)
+    const deaths = peers.map(({ membership }) => membership.detectorCounts.deaths)
+    t.strictSame(deaths, [1, 1, 1, 1], say('each peer has seen only the death of that node'))
+  })
+})
+
 test('a search of the dead members ends when they have answered or refused, but not while one is silent', async (t) => {
   for (const [size, state, ends] of [
     [3, 'up', true],
@@ -186,7 +200,10 @@ test('a search of the dead members ends when they have answered or refused, but 
     const { fleet, node, peers } = fleetOf(size, { seed: 1 })
     const [template] = fleet.record(node, 600)
     for (const peer of peers) peer.loseHost()
-    const rumours = peers.map(({ membership }) => ({ member: { ...membership.self, status: 'dead' } }))
+    // The sender comes last, because the deaths that a dead member reports are disputed.
+    const { from } = template as Gossip
+    const members = [...peers.map(({ membership }) => membership.self).filter(({ name }) => name !== from.name), from]
+    const rumours = members.map((member) => ({ member: { ...member, status: 'dead' } }))
     node.membership.receive(-1, { ...template, type: 'gossip', rumours, heartbeats: [] } as never, node.clock.now())
     for (const peer of peers) peer.condition = peer === peers[0] ? state : 'down'
     const effects = node.membership.seekDead(node.clock.now())

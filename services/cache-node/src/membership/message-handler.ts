@@ -111,17 +111,17 @@ export class MessageHandler {
   }
 
   /**
-   * Forwards a record to a member that is alive, instead of merging it, if it would wrongly take the member's place on
+   * Forwards a record to a member on the ring, instead of merging it, if it would wrongly take the member's place on
    * the ring away. The member answers with a newer record, or is found dead. Returns whether the record is disputed.
    */
   #forwardIfDisputed(member: Member, ageMs: number): boolean {
     const { memberList, exchanges, settings, awake } = this.#core
     const known = memberList.get(member.name)
-    if (known?.status !== 'alive' || known.incarnation !== member.incarnation) return false
+    if (known?.incarnation !== member.incarnation || !isOnRing(known.status)) return false
     const isDisputed =
       known.instance === member.instance
         ? member.status === 'dead' && this.#isPartitionVerdict(member.name, ageMs)
-        : isOnRing(member.status) && known.urls.peer !== member.urls.peer
+        : known.status === 'alive' && isOnRing(member.status) && known.urls.peer !== member.urls.peer
     // After a partition, a large fleet disputes too many records to forward. The excess is merged, and refuted later.
     if (!isDisputed || exchanges.size >= settings.exchangesMax / 2) return false
     if (awake - (this.#forwardedAt.get(known) ?? Number.NEGATIVE_INFINITY) >= settings.hintGapMs) {
@@ -131,11 +131,14 @@ export class MessageHandler {
     return true
   }
 
-  /** Returns whether a death comes from the other side of a partition, and the member has sent heartbeats since. */
+  /**
+   * Returns whether a death comes from the other side of a partition, and the member has sent heartbeats since it was
+   * suspected. The death itself can be younger than the last heartbeat, if the partition has only just healed.
+   */
   #isPartitionVerdict(name: string, ageMs: number): boolean {
-    const { memberList, falseDeaths, heartbeats, sender, awake } = this.#core
+    const { memberList, falseDeaths, heartbeats, sender, awake, settings } = this.#core
     const wasSenderDead = memberList.get(sender)?.status === 'dead' || falseDeaths.noticeFor(sender) !== undefined
-    return wasSenderDead && awake - (heartbeats.progressedAt(name) ?? 0) < ageMs
+    return wasSenderDead && awake - (heartbeats.progressedAt(name) ?? 0) < ageMs + settings.suspicionMinMs
   }
 
   #onChanged(member: Member, before: Member | undefined): void {
