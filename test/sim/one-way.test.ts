@@ -145,6 +145,32 @@ test('a node whose port is rejected counts neither as crashed nor as dead', asyn
   }
 })
 
+test('a node whose port is rejected is safe too if it has connections to few of its peers', async (t) => {
+  underSeeds(t, 2, (seed, say) => {
+    const fleet = warmFleet(20, { seed, zoneOf: (name) => name, settings: { fanout: 1, heartbeatsPerMessage: 1 } })
+    const [node, ...peers] = fleet.processes as [SimProcess, ...SimProcess[]]
+    fleet.run(600)
+    block(fleet.rejections, peers, [node])
+    for (const peer of peers) peer.perform(peer.membership.probeRefusing(node.name, peer.clock.now()))
+    fleet.run(1_500)
+    const { refutations } = node.membership.detectorCounts
+    fleet.run(4_000)
+    t.strictSame([having(fleet, 'crashed'), fleet.falsePositives], [[], []], say('it is neither crashed nor dead'))
+    t.equal(node.membership.detectorCounts.refutations, refutations, say('slow heartbeats do not make it a suspect'))
+  })
+})
+
+test('a node contacts its fixed witness before their connection is idle for a minute', async (t) => {
+  const fleet = warmFleet(6, { seed: 1, settings: { gossipIntervalMs: 3_600_000, probeTimeoutMs: 3_600_000 } })
+  const [node, witness] = fleet.processes as [SimProcess, SimProcess]
+  fleet.run(1_000)
+  witness.connections.clear()
+  t.not(
+    fleet.msUntil(() => witness.connections.has(node.instance), 30_000),
+    undefined,
+  )
+})
+
 test('a crash that leaves connections open is found within 4 s, or as soon as they close', async (t) => {
   for (const size of [2, 3, 12]) {
     for (const closes of [false, true]) {

@@ -32,6 +32,8 @@ export type EffectOnMembership =
   | Extract<ReplicationEffect, { type: 'misses-writes' | 'seek-dead' }>
   /** The driver reports that a replication request to this member has failed. */
   | { readonly type: 'request-failed'; readonly member: string }
+  /** The driver reports that the last replication connection from this process has closed. */
+  | { readonly type: 'connections-closed'; readonly instance: string }
 
 /** One step of a graceful leave. The driver completes it before it takes the next one. */
 export type LeaveStep =
@@ -197,6 +199,8 @@ export class NodeCore {
       case 'prepare-ring':
         this.rings.prepareWithout(this.view, effect.without)
         return []
+      case 'connections-closed':
+        return membership.connectionsClosed(effect.instance, now())
       case 'request-failed':
         membership.suspectLink(effect.member)
         return []

@@ -1,13 +1,16 @@
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import type { View } from '@ringhold/sdk/internal/membership'
 import { pino } from 'pino'
 import { BufferPool } from '#node/memory/buffer-pool.js'
 import { Replicator, type ReplicatorOptions } from '#node/peers/replicator.js'
 import type { ReplicationEngine } from '#node/replication/engine.js'
 import { TokenSet } from '#node/replication/token-set.js'
+import { upgradeTo } from '#node/session/upgrade.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
 import { until } from '#support/until.ts'
 import { type Test, test } from '#tap'
-import { envelope, keyringOf, peerListener } from './peer-listener.ts'
+import { envelope, keyringOf, peerListener, requester } from './peer-listener.ts'
 
 /**
  * Creates a replicator with a stub replication engine. Also returns two fake timers: the replicator's latest
@@ -136,4 +139,29 @@ test('a silent link is replaced as soon as one of its ends has refuted a suspici
     refute(refuter)
     t.strictSame(results, ['failed'])
   }
+})
+
+test("a connection belongs to its sender's process once the view has that incarnation, and its close is reported", async (t) => {
+  let sender = { incarnation: envelope.incarnation - 1, instance: 'earlier' }
+  const view = () => new Map([[envelope.from, sender]]) as unknown as View
+  const effects: unknown[] = []
+  const toMembership = (effect: unknown) => void effects.push(effect)
+  const { replicator, copies } = replicatorOf(t, { self: 'b', view, toMembership, timer: { every: () => () => {} } })
+  const receive = (requestId: number) => [{ type: 'reply', requestId, envelope, reply: { type: 'noted' } }]
+  Object.assign(copies, { isIdle: true, receive })
+  const server = createServer()
+  upgradeTo(server, [replicator.server.offer], 'b')
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  t.teardown(() => void server.close())
+  const { ask, link } = requester(t, `http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  const connectedAfterRequest = async () => {
+    await ask({ type: 'announce', tokens: new TokenSet() })
+    return ['earlier', 'current'].filter((instance) => replicator.server.isConnected(instance))
+  }
+  t.strictSame(await connectedAfterRequest(), [])
+  sender = { incarnation: envelope.incarnation, instance: 'current' }
+  t.strictSame(await connectedAfterRequest(), ['current'])
+  link.destroy()
+  await until(() => effects.length > 0, 'the close is reported')
+  t.strictSame(effects, [{ type: 'connections-closed', instance: 'current' }])
 })

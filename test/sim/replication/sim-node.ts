@@ -112,7 +112,7 @@ export class SimNode implements Server {
   readonly #waiting: (() => void)[] = []
   readonly #gossipAnswers = new Map<number, (message: PeerMessage) => void>()
   readonly #answers = new Map<number, { commands: NodeCommand[]; reply: (answered: Replied) => void }>()
-  /** The instance IDs of the processes that have a gossip connection to this one. */
+  /** The instance IDs of the processes that have a connection to this one. */
   readonly #connections = new Set<string>()
   readonly #effects: ReplicationEffect[] = []
   readonly #memory = new PoisoningMemory()
@@ -678,7 +678,11 @@ export class SimNode implements Server {
     world.network.exchange<Replied>({
       from: this,
       to: target,
-      serve: (reply) => target?.request(envelope, sent, reply),
+      serve: (reply) => {
+        if (target === undefined) return
+        if (this.condition !== 'down') target.#connections.add(this.instance)
+        target.request(envelope, sent, reply)
+      },
       settled: (settled) =>
         this.#input(() => {
           if (settled.type !== 'reply') {

@@ -11,7 +11,7 @@ export interface OtherTraffic {
   readonly hasRoundTripSince: (member: string, since: number) => boolean
   /** Returns whether a member has missed a replicated write, and has not replied since. */
   readonly isMissingWrites: (member: string) => boolean
-  /** Returns whether a connection from the process with this instance ID is open. */
+  /** Returns whether a gossip or replication connection from the process with this instance ID is open. */
   readonly isConnected: (instance: string) => boolean
 }
 
@@ -68,8 +68,9 @@ export class Contacts {
     return false
   }
 
-  /** Handles the close of a process's last connection. Returns its member if a refusal must now be checked again. */
+  /** Handles the close of a process's connections. Returns its member if a refusal must now be checked again. */
   closed(instance: string): Member | undefined {
+    if (this.other.isConnected(instance)) return undefined
     for (const name of this.#refusing) {
       const member = this.#memberList.livePeer(name)
       if (member?.instance !== instance) continue

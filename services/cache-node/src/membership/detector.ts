@@ -15,6 +15,7 @@ import type { MessageBuilder } from './message-builder.ts'
 import { sample } from './peer-order.ts'
 import { ProbeRound, type ProbeStep } from './probe.ts'
 import { Suspicion, suspicionMs } from './suspicion.ts'
+import { fixedWitnessOf } from './unreached.ts'
 
 /** How many heartbeats are checked for staleness per tick. Larger fleets are checked round-robin over several ticks. */
 const heartbeatsPerTick = 32
@@ -218,10 +219,12 @@ export class Detector {
   /**
    * Applies a round's result. A member that refuses connections while one of its own is open may be running behind a
    * firewall. Refusals end a round at once, so its heartbeat gets the time to advance that silent probes would give it.
+   * In a large fleet, heartbeats take longer than that to spread, so a message to the fixed witness counts too.
    */
   #conclude(round: ProbeRound, member: Member, result: 'suspect' | 'dead'): void {
     const { contacts, heartbeats, awake, deadlineMs } = this.#core
     const mayBeRunning = round.hasRefusal && (!contacts.refused(member) || round.seemsRunning)
+    if (mayBeRunning && round.wasHeard) return
     const isStale = awake - (heartbeats.progressedAt(member.name) ?? 0) >= deadlineMs
     if (result === 'dead' && !mayBeRunning) this.#declareDead(member, 'its address refuses connections')
     else if (!mayBeRunning || isStale || member.status === 'suspect') this.#suspect(member)
@@ -245,7 +248,11 @@ export class Detector {
     const { name } = member
     const accept = (relay: string): boolean =>
       relay !== name && memberList.livePeer(relay)?.status === 'alive' && !this.#probeRounds.has(relay)
-    for (const relay of sample([...memberList.live], settings.indirectProbeCount, { random, accept })) {
+    const relays = sample([...memberList.live], settings.indirectProbeCount, { random, accept })
+    // The fixed witness may be the only one that has a connection from a member whose port is rejected.
+    const fixed = round.hasRefusal ? fixedWitnessOf(this.#core, member)?.name : undefined
+    if (fixed !== undefined && accept(fixed) && !relays.includes(fixed)) relays.push(fixed)
+    for (const relay of relays) {
       const message = this.#builder.probe(member)
       const to = memberList.livePeer(relay)?.urls.peer
       let isCounted = false
@@ -268,8 +275,9 @@ export class Detector {
       this.#core.health.degrade()
       return undefined
     }
-    const { outcome: found, seemsRunning = false } = outcome.message
+    const { outcome: found, seemsRunning = false, wasHeard = false } = outcome.message
     round.seemsRunning ||= seemsRunning
+    round.wasHeard ||= wasHeard
     if (found === 'reply') {
       const { target } = outcome.message
       this.#core.log('debug', 'a member replied to an indirect probe but not to a direct one', {

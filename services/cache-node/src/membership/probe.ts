@@ -17,6 +17,7 @@ import { type ExchangeOutcome, type ProbeFailure, probeFailureOf } from './excha
 import { linkFailureOf, padding } from './link-check.ts'
 import type { MessageBuilder } from './message-builder.ts'
 import type { Probe, Probed, Seniority } from './messages/message.ts'
+import { cutOffAfterMs } from './settings.ts'
 
 /** The action that the failure detector takes next in a probe round. */
 export type ProbeStep = 'wait' | 'probe' | 'probe-indirectly' | 'suspect' | 'dead'
@@ -26,6 +27,8 @@ export class ProbeRound {
   readonly incarnation: number
   /** Whether a relaying node has reported that the member seems to be running. */
   seemsRunning = false
+  /** Whether a relaying node has just had a message from the member, although the member refuses its connections. */
+  wasHeard = false
   readonly #missesMin: number
   #misses = 0
   #refusals = 0
@@ -130,7 +133,7 @@ export class IndirectProber {
       this.#answer(requestId, { outcome: 'unknown' })
       return
     }
-    const { contacts, now: since } = this.#core
+    const { contacts, settings, now: since } = this.#core
     let answered = false
     const done = (outcome: ExchangeOutcome): void => {
       if (answered) return
@@ -142,7 +145,10 @@ export class IndirectProber {
         result.outcome === 'refused'
           ? !contacts.refused(member)
           : result.outcome === 'silent' && contacts.hasMessageSince(member.name, since)
-      this.#answer(requestId, seemsRunning ? { ...result, seemsRunning } : result)
+      if (!seemsRunning) return void this.#answer(requestId, result)
+      const wasHeard =
+        result.outcome === 'refused' && contacts.hasMessageSince(member.name, since - cutOffAfterMs(settings))
+      this.#answer(requestId, { ...result, seemsRunning, ...(wasHeard && { wasHeard }) })
     }
     this.#inFlight++
     const ownDeadlineMs = Math.min(deadlineMsMax, deadlineMs * shareOfDeadline)
@@ -188,7 +194,10 @@ export class IndirectProber {
   }
 }
 
-type IndirectProbeResult = Pick<Probed, 'outcome' | 'seemsRunning' | 'reason' | 'target' | 'seniority' | 'padding'>
+type IndirectProbeResult = Pick<
+  Probed,
+  'outcome' | 'seemsRunning' | 'wasHeard' | 'reason' | 'target' | 'seniority' | 'padding'
+>
 
 function indirectResultOf(outcome: ExchangeOutcome, self: Member, target: Probe['target']): IndirectProbeResult {
   if (outcome.type !== 'reply' || outcome.message.from.name !== target.name)

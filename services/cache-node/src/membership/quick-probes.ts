@@ -12,7 +12,8 @@
  *   backoff, so a second one follows after that time.
  *
  * A member that refuses connections has crashed, unless another node reaches it, or a connection from it to this node
- * or to a witness is still open. A firewall may then be rejecting one link or the member's port.
+ * or to a witness is still open. A firewall may then be rejecting one link or the member's port. A running member always
+ * has a connection to its fixed witness.
  *
  * The result changes no status and is not gossiped, so a short pause costs the member neither a new incarnation nor its
  * place on the ring. The failure detector (detector.ts) runs independently.
@@ -76,10 +77,7 @@ export class QuickProbes {
       // A refusal means a crash rather than a stall, and the main failure detector handles crashes at once.
       this.#count(probe, found === 'reply' || found === 'refused')
     }
-    const witnesses = this.#witnessesOf(member)
-    const fixed = fixedWitnessOf(core, member)
-    if (fixed && fixed.name !== self.name && !witnesses.includes(fixed)) witnesses.push(fixed)
-    probe.pending += this.#askWitnesses(member, witnesses, onWitness, isReported)
+    probe.pending += this.#askWitnesses(member, this.#witnessesOf(member), onWitness, isReported)
   }
 
   /** Reports a member that has refused a connection as crashed, unless it seems to be running. */
@@ -123,8 +121,12 @@ export class QuickProbes {
     }
   }
 
-  #witnessesOf({ name }: Member): Member[] {
-    return peersAcrossZones(this.#core, this.#core.settings.indirectProbeCount, name)
+  #witnessesOf(member: Member): Member[] {
+    const core = this.#core
+    const witnesses = peersAcrossZones(core, core.settings.indirectProbeCount, member.name)
+    const fixed = fixedWitnessOf(core, member)
+    if (fixed && fixed.name !== core.self.name && !witnesses.includes(fixed)) witnesses.push(fixed)
+    return witnesses
   }
 
   /** Asks nodes to probe a member, and returns how many were asked. `done` is called once for each of those. */

@@ -10,6 +10,9 @@
  *
  * The second rule needs no message, so it also works where no third node can tell a replica of its missed writes. The
  * coordinator then waits for it (`mayAnswerUnawares`).
+ *
+ * A rejected port can be taken for a crash within milliseconds, so the node always keeps a connection to its fixed
+ * witness. In a large fleet, it has none to most other peers.
  */
 import type { Member } from '@ringhold/sdk/internal/membership'
 import { isOnRing } from '@ringhold/sdk/internal/protocol'
@@ -17,6 +20,9 @@ import type { MembershipCore } from './core.ts'
 import { contactShare, peersAcrossZones, zonesOf } from './cut-off.ts'
 import type { MessageBuilder } from './message-builder.ts'
 import { cutOffAfterMs } from './settings.ts'
+
+/** How often a node contacts its fixed witness, whose connection would close after an idle minute. */
+const witnessContactMs = 10_000
 
 export class UnreachedDetector {
   readonly #core: MembershipCore
@@ -29,6 +35,8 @@ export class UnreachedDetector {
   #isReported = false
   /** When an outside peer last replied, on the clock of `now`. */
   #repliedAt = Number.NEGATIVE_INFINITY
+  /** The process that was last contacted as the fixed witness, and the awake time at which that is due again. */
+  #witness: { readonly instance: string; readonly dueAt: number } | undefined
 
   constructor(core: MembershipCore, builder: MessageBuilder) {
     this.#core = core
@@ -81,6 +89,17 @@ export class UnreachedDetector {
       effects.push({ type: 'unreached' })
     }
     if (this.#isContactDue(awake)) this.#askForCalls()
+    this.#keepWitnessConnected()
+  }
+
+  #keepWitnessConnected(): void {
+    const core = this.#core
+    const { awake, liveCount, settings, self } = core
+    // In a smaller fleet, a probing node asks all other members anyway.
+    const witness = liveCount > settings.indirectProbeCount + 2 ? fixedWitnessOf(core, self) : undefined
+    if (witness === undefined || (witness.instance === this.#witness?.instance && awake < this.#witness.dueAt)) return
+    this.#witness = { instance: witness.instance, dueAt: awake + witnessContactMs }
+    core.send(witness.urls.peer, this.#builder.bare(), () => {})
   }
 
   #isReportDue(awake: number): boolean {
@@ -113,7 +132,7 @@ export class UnreachedDetector {
 
 /**
  * Returns the member that follows the given one by name, skipping those of its zone unless there are no others. Every
- * node computes the same one, so a replica knows which peer an unreached coordinator keeps contacting.
+ * node computes the same one, so a replica knows which peer a coordinator stays in contact with.
  */
 export function fixedWitnessOf({ memberList }: MembershipCore, member: Member): Member | undefined {
   const { names } = memberList

@@ -94,6 +94,7 @@ function message(body: Plain, sender: Member | undefined): PeerMessage {
         ...envelope(body, sender),
         outcome,
         ...(body.seemsRunning === true && { seemsRunning: true }),
+        ...(body.wasHeard === true && { wasHeard: true }),
         ...(body.reason !== undefined && { reason: linkFailure(body.reason) }),
         ...(target && { target: { member: member(target.member), heartbeat: count(target.heartbeat) } }),
       }
