@@ -72,6 +72,7 @@ for (const [format, command] of Object.entries(commands)) {
     const calls = [
       ...['get default miss', 'set default', 'get default hit'],
       ...['limiter.consume default allowed', 'limiter.consume default denied', 'publish'],
+      ...['count default', 'invalidateTag default'],
     ]
     for (const request of requests) {
       const children = spans.filter((span) => span.parentSpanId === request.spanId && span.traceId === request.traceId)
@@ -86,7 +87,7 @@ for (const [format, command] of Object.entries(commands)) {
     t.strictSame(
       others.filter((span) => span.kind !== clientKind || textOf(span, 'db.system.name') !== 'ringhold'),
       [],
-      "the client's polls and connections have no spans",
+      "the client's own HTTP requests have no spans",
     )
     t.equal(others.length, 8 * calls.length + 4, 'no call is outside its request')
     t.notMatch(JSON.stringify(spans), /secret/)

@@ -13,6 +13,8 @@ module.exports = async function serveVisitors(createServer, Ringhold) {
     await limiter.consume(key)
     await limiter.consume(key)
     await client.publish(key, 1)
+    await client.count({ prefix: key })
+    await client.invalidateTag(key)
     if (url === '/failing') await client.increment(key).catch(() => {})
     response.end()
   })
