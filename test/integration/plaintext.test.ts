@@ -139,6 +139,23 @@ test('nodes with optional TLS advertise http, and are reached directly with http
     t.match(await cli(words, { RINGHOLD_NODES: plain, RINGHOLD_TLS_OPTIONAL: 'true' }), { code: 0 })
 })
 
+test('`top` keeps watching a fleet on its way to TLS while one of two nodes does not answer https', async (t) => {
+  const tls = { ...files, isMutual: false, isOptional: true }
+  const hangingUp = createServer((socket) => socket.destroy())
+  await once(hangingUp.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => hangingUp.close())
+  const others = {
+    'a node without TLS': {},
+    'a silent node': { tls, url: `http://127.0.0.1:${(hangingUp.address() as AddressInfo).port}` },
+  }
+  for (const [title, config] of Object.entries(others)) {
+    const first = await addNode(t, [], 'n0', { tokens, tls })
+    await agree([first, await addNode(t, [first], 'n1', { tokens, ...config })])
+    const top = await cli(['top', '--every', '100ms', '--times', '1'], { RINGHOLD_NODES: httpsUrlOf(first.clientUrl) })
+    t.match(top, { code: 0, stdout: /^n0 +\d.*\nn1 +- /m }, title)
+  }
+})
+
 test("a failed handshake with the other scheme of a member's address is not reported", async (t) => {
   const {
     nodes: [first, second],

@@ -122,7 +122,7 @@ async function poll({ seeds, requestOptions: asking }: Context, follower: FleetF
     atMs: performance.now(),
     nodes: new Map(stats),
     notes: addressNotes(survey),
-    isBehindTlsProxy: isBehindTlsProxy(survey),
+    isBehindTlsProxy: isBehindTlsProxy(survey, asking),
   }
 }
 

@@ -1,5 +1,6 @@
 /** Explains why the addresses of a fleet keep a survey from covering all of its members. */
 import { type Survey, type SurveyedMember, shownStatus } from './survey.ts'
+import { type Addressing, targetOf } from './target.ts'
 
 /** The most names or URLs that a sentence lists. */
 const namedMax = 5
@@ -17,12 +18,14 @@ export function lacksTls(member: SurveyedMember): boolean {
 }
 
 /**
- * Returns whether the command seems to reach the fleet through a proxy that terminates TLS: a running member advertises
- * http and does not answer https, and either its port has no TLS or no second member answers.
+ * Returns whether the command seems to reach the fleet through a proxy that terminates TLS: no member answers at its
+ * own address, a running one advertises http and does not answer https, and either its port has no TLS or no second
+ * member answers.
  */
-export function isBehindTlsProxy({ members }: Survey): boolean {
+export function isBehindTlsProxy({ members }: Survey, addressing: Addressing): boolean {
   const missing = members.filter((member) => shownStatus(member) === 'unreachable' && isTriedWithHttps(member))
   const reached = members.filter(({ view }) => view !== undefined)
+  if (reached.some((member) => member.target.url === targetOf(member, undefined, addressing).url)) return false
   return missing.some(lacksTls) || (missing.length > 0 && reached.length === 1)
 }
 
