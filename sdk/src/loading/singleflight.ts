@@ -82,14 +82,14 @@ export class Flight {
   /** The logical times at which the loader started and the load ended. Both are Infinity until then. */
   startedAt = Number.POSITIVE_INFINITY
   endedAt = Number.POSITIVE_INFINITY
-  readonly #result = Promise.withResolvers<LoadResult>()
+  readonly #result = new Deferred<LoadResult>()
   /**
    * A time at which the loaded value was known to be still current, or 0 if there is none. The time is
    * on the logical clock that orders calls and loads.
    */
   #confirmedAt: number | undefined
   /** Resolves when `#confirmedAt` is known. Only a call that begins during the load needs it. */
-  #confirmed: PromiseWithResolvers<void> | undefined
+  #confirmed: Deferred<void> | undefined
   /** Whether the load waits for another client that holds the lease. */
   readonly mayWait: boolean
   readonly #onEnd: (result: LoadResult) => void
@@ -117,7 +117,7 @@ export class Flight {
   }
 
   async #confirmedResultFor(begunAt: number): Promise<LoadResult> {
-    this.#confirmed ??= Promise.withResolvers()
+    this.#confirmed ??= new Deferred()
     if (this.#confirmedAt === undefined) await this.#confirmed.promise
     return begunAt < (this.#confirmedAt as number) ? this.#result.promise : changed
   }
@@ -324,4 +324,12 @@ export class Loads {
     const failure = this.#failures.get(keyIdOf(key))
     return failure?.version === version && this.#runtime.now() - failure.atMs < ms
   }
+}
+
+/** Like `Promise.withResolvers`, which is missing if the application has made Bluebird the global `Promise`. */
+class Deferred<T> {
+  resolve!: (value: T) => void
+  readonly promise = new Promise<T>((resolve) => {
+    this.resolve = resolve
+  })
 }
