@@ -80,11 +80,17 @@ function prefixesOf(sample: readonly SampledMiss[], exact: Misses): Static<typeo
 
 /** Groups misses by the first level of their keys, which it removes. It leaves out the keys that have none. */
 function byNextLevel(misses: readonly SampledMiss[]): Map<string, SampledMiss[]> {
-  const split = misses.flatMap((miss) => {
-    const end = levelEndOf(miss, miss.from)
-    return end === miss.from ? [] : { ...miss, levelFrom: miss.from, from: end }
-  })
-  return Map.groupBy(split, ({ bytes, levelFrom, from }) => keyTextOf({ bytes, from: levelFrom, to: from }))
+  const groups = new Map<string, SampledMiss[]>()
+  // This runs for every level of every sample while commands wait, so it avoids the slow spread of an object.
+  for (const miss of misses) {
+    const { bytes, from, to, reason, weight } = miss
+    const end = levelEndOf(miss, from)
+    if (end === from) continue
+    const level = keyTextOf({ bytes, from, to: end })
+    const group = groups.get(level) ?? []
+    if (group.push({ bytes, from: end, to, reason, weight }) === 1) groups.set(level, group)
+  }
+  return groups
 }
 
 function weightsOf(misses: readonly SampledMiss[]): Misses {
