@@ -84,6 +84,17 @@ test('prefixes and stale reads on three nodes', async (t) => {
     t.match((await call('--cache', 'default')).stdout, /"\\u001b\[2J:"/)
   })
 
+  await t.test('keys with a hash tag count under their own prefixes, and not under that of their group', async (t) => {
+    const redis = await Connection.open(nodes[0].respPort)
+    t.teardown(() => redis.close())
+    await redis.pipeline([['SELECT', '16'], ...times(120, (at) => ['SET', `user:{${at}}`, '1'])])
+    await redis.pipeline(times(120, (at) => ['MGET', `cart:{${at}}`, `user:{${at}}`, `wish:{${at}}`]))
+    const script = 'return redis.call("GET", KEYS[1])'
+    await redis.pipeline(times(110, (at) => ['EVAL', script, '1', `rate:{new-${at}}`]))
+    t.strictSame(await listOf('db16'), ['cart: 120', 'wish: 120', 'rate: 110'])
+    t.strictSame((await reportOf('db16')).causes, { ...none, never: 350 }, 'a key beside others was not deleted')
+  })
+
   await t.test('a prefix has a limited number of levels', async (t) => {
     await client.cache('deep').getMany(times(100, (at) => `${'a:'.repeat(20)}${at}`))
     t.strictSame(await listOf('deep'), [`${'a:'.repeat(missLevelsMax)} 100`])

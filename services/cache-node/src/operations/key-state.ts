@@ -61,6 +61,8 @@ export class KeyState {
   checkGroupGrowth: ((valueBytes: number) => void) | undefined = undefined
   hits = 0
   misses = 0
+  /** If the entry is a group: the key of each miss, in order. */
+  missedMembers: Uint8Array[] | undefined = undefined
   /** The estimated CPU cost of the commands so far. One unit is about a nanosecond, or the copying of one byte. */
   work = 0
   readonly settings: ProgramSettings

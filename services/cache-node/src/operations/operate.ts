@@ -142,6 +142,7 @@ function resultOf(
     reply,
     hits: kept.hits,
     misses: kept.misses,
+    missedMembers: state.missedMembers,
     isPeek: state.isPeek,
     fullness: state.fullness,
     isGroup: program.isGroup,

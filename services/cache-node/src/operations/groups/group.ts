@@ -150,7 +150,13 @@ export function withMember<Result>(state: KeyState, name: Uint8Array, use: () =>
   const slot = group.slotOf(name, state)
   state.entry = slot.entry
   state.checkGroupGrowth = (valueBytes) => checkLimits(group.sizeWith(slot, { valueBytes }), state)
+  const missesBefore = state.misses
   const result = use()
+  for (let miss = missesBefore; miss < state.misses; miss++) {
+    state.missedMembers ??= []
+    // A script reuses the memory of its arguments.
+    state.missedMembers[miss] = new Uint8Array(name)
+  }
   const isChanged = state.entry !== slot.entry
   const next = isChanged ? group.with(slot, state.entry) : group
   if (next.valueBytes > group.valueBytes) checkLimits(next, state)

@@ -72,6 +72,8 @@ export interface OperationResult {
   /** The numbers of cache hits and misses to add to the node's statistics. */
   readonly hits: number
   readonly misses: number
+  /** If the entry is a group: the key of each miss, in order. Any beyond `misses` belong to undone commands. */
+  readonly missedMembers?: readonly Uint8Array[] | undefined
   /** The number of hits that found a stale value, which only a key batch can read. */
   readonly staleHits?: number
   /**
@@ -153,7 +155,7 @@ export class Operations {
     if (isInspection) return outcomeOf(result.reply, entry?.version ?? 0)
     // Only the result shows whether the commands have used the entry, so a second lookup counts the access.
     if (!result.isPeek) this.#context.store.readInto(command.token, command, this.#context.now, this.#head)
-    this.#count(command, result)
+    this.#count(command, result, entry !== undefined)
     return outcomeOf(result.reply, entry?.version ?? 0)
   }
 
@@ -182,7 +184,7 @@ export class Operations {
     if (isWritten && isBatch && this.#options.queues.budget.blocksBatch(reply.length)) return 'must-wait'
     const patch = entry?.patch
     if (isWritten && patch === undefined && pending?.draft !== undefined) return 'must-wait'
-    this.#count(command, result)
+    this.#count(command, result, before !== undefined)
     if (!isWritten) return { outcome: outcomeOf(reply, 0), denials }
     const { reportsCopies } = command
     if (entry !== undefined && result.fullness !== undefined)
@@ -265,7 +267,8 @@ export class Operations {
     return isWhole ? entry : undefined
   }
 
-  #count(command: NodeCommand, { hits, misses, staleHits = 0, batch, entry }: OperationResult): void {
+  #count(command: NodeCommand, result: OperationResult, hadEntry: boolean): void {
+    const { hits, misses, missedMembers, staleHits = 0, batch, entry } = result
     const { cache, type, isDuplicate } = command
     const { counters } = this.#options
     if (batch !== undefined) {
@@ -283,7 +286,13 @@ export class Operations {
     if (type === 'get' && isDuplicate) return
     ofCache.total.hits += hits
     ofCache.total.stale += staleHits
-    ofCache.addMisses(this.#absence, misses, command)
+    if (missedMembers === undefined) ofCache.addMisses(this.#absence, misses, command)
+    else
+      for (let miss = 0; miss < misses; miss++) {
+        const bytes = missedMembers[miss] ?? nowhere
+        // A group does not remember why it lacks a key.
+        ofCache.addMisses(hadEntry ? 'never' : this.#absence, 1, { bytes, from: 0, to: bytes.length })
+      }
   }
 }
 
