@@ -160,6 +160,29 @@ test('a node whose port is rejected is safe too if it has connections to few of 
   })
 })
 
+test('a reset of the connection that the fixed witness had open is a crash only once its own closes', async (t) => {
+  for (const finder of ['replication', 'gossip']) {
+    underSeeds(t, 3, (seed, say) => {
+      const { fleet, node, peers } = fleetOf(8, { seed })
+      const [witness, replica] = peers as [SimProcess, SimProcess]
+      // The node sends nothing for a moment, and only the witness has a connection from it, as in a large fleet.
+      node.freeze()
+      fleet.run(20)
+      for (const peer of peers.slice(1)) peer.connections.delete(node.instance)
+      block(fleet.rejections, peers, [node])
+      block(fleet.resets, [witness], [node])
+      const { membership, clock } = replica
+      if (finder === 'gossip') replica.perform(membership.disconnected(node.url, clock.now()))
+      else replica.perform(membership.probeRefusing(node.name, clock.now()))
+      fleet.run(100)
+      t.strictSame([having(fleet, 'crashed'), replica.status(node.name)], [[], 'alive'], say(finder))
+      node.kill()
+      const foundMs = fleet.msUntil(() => allSee(fleet, node.name, 'dead'), 150)
+      t.not(foundMs, undefined, say(`${finder}: a crash is found at once`))
+    })
+  }
+})
+
 test('a node contacts its fixed witness before their connection is idle for a minute', async (t) => {
   const fleet = warmFleet(6, { seed: 1, settings: { gossipIntervalMs: 3_600_000, probeTimeoutMs: 3_600_000 } })
   const [node, witness] = fleet.processes as [SimProcess, SimProcess]

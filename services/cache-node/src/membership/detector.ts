@@ -12,6 +12,7 @@ import { isGone, type Member, type Status } from '@ringhold/sdk/internal/members
 import type { MembershipCore } from './core.ts'
 import { type ExchangeOutcome, type ProbeFailure, probeFailureOf } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
+import type { Probe } from './messages/message.ts'
 import { sample } from './peer-order.ts'
 import { ProbeRound, type ProbeStep } from './probe.ts'
 import { Suspicion, suspicionMs } from './suspicion.ts'
@@ -253,7 +254,7 @@ export class Detector {
     const fixed = round.hasRefusal ? fixedWitnessOf(this.#core, member)?.name : undefined
     if (fixed !== undefined && accept(fixed) && !relays.includes(fixed)) relays.push(fixed)
     for (const relay of relays) {
-      const message = this.#builder.probe(member)
+      const message: Probe = { ...this.#builder.probe(member), ...(round.hasRefusal && { afterRefusal: true }) }
       const to = memberList.livePeer(relay)?.urls.peer
       let isCounted = false
       const sent =

@@ -141,13 +141,13 @@ export class IndirectProber {
       if (seniority && outcome.type === 'reply') this.#undelivered.delete(outcome.message.from.instance)
       this.#inFlight--
       const result = indirectResultOf(outcome, this.#core.self, target)
+      // A firewall that rejects a port also resets the connections to it that were already open.
+      const isRejected = result.outcome === 'refused' || (probe.afterRefusal === true && outcome.type === 'failed')
       const seemsRunning =
-        result.outcome === 'refused'
-          ? !contacts.refused(member)
-          : result.outcome === 'silent' && contacts.hasMessageSince(member.name, since)
+        (isRejected && !contacts.refused(member)) ||
+        (result.outcome === 'silent' && contacts.hasMessageSince(member.name, since))
       if (!seemsRunning) return void this.#answer(requestId, result)
-      const wasHeard =
-        result.outcome === 'refused' && contacts.hasMessageSince(member.name, since - cutOffAfterMs(settings))
+      const wasHeard = isRejected && contacts.hasMessageSince(member.name, since - cutOffAfterMs(settings))
       this.#answer(requestId, { ...result, seemsRunning, ...(wasHeard && { wasHeard }) })
     }
     this.#inFlight++

@@ -23,7 +23,7 @@ import type { MembershipCore } from './core.ts'
 import { peersAcrossZones, zonesOf } from './cut-off.ts'
 import { type ExchangeOutcome, probeFailureOf } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
-import type { PeerMessage, ProbeOutcome } from './messages/message.ts'
+import type { PeerMessage, Probe, ProbeOutcome } from './messages/message.ts'
 import { cutOffAfterMs } from './settings.ts'
 import { fixedWitnessOf } from './unreached.ts'
 
@@ -77,7 +77,7 @@ export class QuickProbes {
       // A refusal means a crash rather than a stall, and the main failure detector handles crashes at once.
       this.#count(probe, found === 'reply' || found === 'refused')
     }
-    probe.pending += this.#askWitnesses(member, this.#witnessesOf(member), onWitness, isReported)
+    probe.pending += this.#askWitnesses(member, this.#witnessesOf(member), onWitness, isReported ? { isReported } : {})
   }
 
   /** Reports a member that has refused a connection as crashed, unless it seems to be running. */
@@ -86,10 +86,11 @@ export class QuickProbes {
     const member = memberList.livePeer(name)
     if (!member || this.#refusing.has(name) || !contacts.refused(member)) return
     let isReached = false
-    let pending = this.#askWitnesses(member, this.#witnessesOf(member), (found) => {
+    const onWitness = (found: ProbeOutcome): void => {
       isReached ||= found === 'reply'
       if (--pending === 0) end()
-    })
+    }
+    let pending = this.#askWitnesses(member, this.#witnessesOf(member), onWitness, { afterRefusal: true })
     const end = (): void => {
       this.#refusing.delete(name)
       if (!isReached) effects.push({ type: 'crashed', member: name, since })
@@ -134,9 +135,9 @@ export class QuickProbes {
     member: Member,
     witnesses: readonly Member[],
     done: (found: ProbeOutcome, witness: Member) => void,
-    isReported = false,
+    fields: Pick<Probe, 'isReported' | 'afterRefusal'> = {},
   ): number {
-    const request = () => ({ ...this.#builder.probe(member), ...(isReported && { isReported }) })
+    const request = () => ({ ...this.#builder.probe(member), ...fields })
     const ask = (witness: Member): boolean =>
       this.#send(witness, request(), (outcome) => done(indirectResultOf(outcome), witness))
     return witnesses.filter(ask).length

@@ -83,6 +83,7 @@ function message(body: Plain, sender: Member | undefined): PeerMessage {
         target: { name: text(name, nameCharsMax), peer: url(peer) },
         deadlineMs: integer(body.deadlineMs, 1, deadlineMsMax),
         ...(body.isReported === true && { isReported: true }),
+        ...(body.afterRefusal === true && { afterRefusal: true }),
       }
     }
     case 'probed': {
