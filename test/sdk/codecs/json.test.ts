@@ -70,7 +70,7 @@ test('an object that would become {} is rejected at any depth', async (t) => {
     [{ ids: new Map().keys() }, /in `ids`/],
     [[new Headers()], /in `0`/],
     [{ error: new Error('a') }, /in `error`: JSON would drop the message/],
-    [{ pattern: /a/ }, /in `pattern`.*store String\(value\)/],
+    [{ pattern: /a/ }, /in `pattern`.*store its source and flags/],
     [{ file: new Blob(['a']) }, /in `file`.*read it first/],
     [{ bytes: new ArrayBuffer(1) }, /in `bytes`.*Uint8Array/],
   ]
