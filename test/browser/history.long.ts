@@ -91,7 +91,7 @@ test("Events is the fleet's history, and a silent node delays nothing", async (t
       }),
     )
 
-    await t.test('a restart keeps the history, and does not date a clear anew', async (t) => {
+    await t.test('a restart keeps the history, and does not date a clear again', async (t) => {
       await restart('node-1')
       const clears = (await eventsOn(page)).filter(({ text }) => text === 'Cache “pages” was cleared.')
       t.strictSame(

@@ -184,7 +184,7 @@ export class FleetFeed {
   read(after: number): FleetState & { readonly samples: readonly Sample[] } {
     if (!this.#isWatched && !this.#isWorking) this.#schedule(0)
     this.#readAt = performance.now()
-    // A poll waits for a silent node, so the events are the first to tell of its death.
+    // A poll waits for a silent node, so the events are the first to report its death.
     const picture = this.#last.picture && withDeaths(this.#last.picture, this.#events.deathsSince(this.#lastStartedAt))
     return { ...this.#last, ...(picture && { picture }), samples: this.#samples.filter(({ at }) => at > after) }
   }

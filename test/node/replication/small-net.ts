@@ -127,7 +127,7 @@ export class SmallNode {
   readiness: Readiness = 'yes'
   /** Whether membership reports that the node has heard no peer lately. */
   mayBeCutOff = false
-  /** Whether membership reports that a replica cannot be told of missed writes, and may answer hedged reads. */
+  /** Whether membership reports that a replica cannot be notified of missed writes, and may answer hedged reads. */
   hasUnawareReplica = false
   /** How often the engine has asked to contact the dead members. */
   deadSearches = 0
