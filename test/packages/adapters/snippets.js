@@ -21,7 +21,7 @@ const assumed = `
   declare const secret: string, token: string, ca: string`
 
 /** Matches the recipes for libraries that are not installed here. Their own tests in test/packages run them. */
-const testedElsewhere = /defineNuxtConfig|useStorage\(|from '(astro\/|better-auth|nitro')/
+const testedElsewhere = /defineNuxtConfig|useStorage\(|from '(astro\/|better-auth|nitro'|@opentelemetry\/sdk-node')/
 
 function write(path, text) {
   mkdirSync(dirname(path), { recursive: true })
@@ -47,6 +47,8 @@ const program = ts.createProgram([...files, 'schema-types.mts', write('snippets/
   target: ts.ScriptTarget.ES2022,
   module: ts.ModuleKind.NodeNext,
   skipLibCheck: true,
+  noEmit: true,
+  allowImportingTsExtensions: true,
   types: ['node'],
 })
 const host = { getCanonicalFileName: (name) => name, getCurrentDirectory: process.cwd, getNewLine: () => '\n' }
