@@ -89,6 +89,7 @@ class RunningBatch {
   readonly #valueBytesMax: number
   readonly #writer = new FrameWriter(256)
   readonly #counts = { hits: 0, misses: 0, staleHits: 0, sets: 0, deletes: 0, denials: 0 }
+  readonly #writingReads = { hits: 0, misses: 0 }
   #entry: BatchEntry | undefined
   #version: Version | undefined
   #effect: WriteEffect = 'touch'
@@ -117,6 +118,7 @@ class RunningBatch {
       hits,
       misses,
       staleHits,
+      writingReads: this.#writingReads,
       denials,
       fullness: this.#fullness,
       batch: version === undefined ? undefined : { version, sets, deletes },
@@ -131,6 +133,7 @@ class RunningBatch {
     const isAccepted = write !== undefined && command.ack === 'none'
     if (!this.#respond(command.id, isAccepted ? { type: 'accepted' } : answer)) return false
     if (command.type === 'get') this.#countRead(command.isWhole ? this.#entry : present)
+    else if (command.type === 'take' || command.type === 'get-and-touch') this.#countWritingRead(answer)
     this.#counts.denials += denials
     if (write === undefined) return true
     if (write.entry !== undefined) this.#counts.sets++
@@ -146,6 +149,13 @@ class RunningBatch {
   #countRead(entry: BatchEntry | undefined): void {
     this.#counts[entry ? 'hits' : 'misses']++
     if (entry && isStale(entry, this.#context.now)) this.#counts.staleHits++
+  }
+
+  /** Counts a `take` or `get-and-touch`. An error or a failed condition is neither a hit nor a miss. */
+  #countWritingRead(answer: Step['answer']): void {
+    if (answer instanceof RingholdError) return
+    if (answer.type === 'hit') this.#writingReads.hits++
+    else if (answer.type === 'miss') this.#writingReads.misses++
   }
 
   #attempt(command: NodeCommand, isTyped: boolean, present: BatchEntry | undefined): Step {

@@ -76,6 +76,8 @@ export interface OperationResult {
   readonly missedMembers?: readonly Uint8Array[] | undefined
   /** The number of hits that found a stale value, which only a key batch can read. */
   readonly staleHits?: number
+  /** The results of a key batch's `take` and `get-and-touch` commands, which count only in `ReadCounts.total`. */
+  readonly writingReads?: { readonly hits: number; readonly misses: number }
   /**
    * The number of calls that a rate limiter has denied. They count only when the reply becomes final, because the
    * operation runs again if its write, or the write on which its held reply rests, fails.
@@ -268,13 +270,18 @@ export class Operations {
   }
 
   #count(command: NodeCommand, result: OperationResult, hadEntry: boolean): void {
-    const { hits, misses, missedMembers, staleHits = 0, batch, entry } = result
+    const { hits, misses, missedMembers, staleHits = 0, writingReads, batch, entry } = result
     const { cache, type, isDuplicate } = command
     const { counters } = this.#options
     if (batch !== undefined) {
       // The last write is counted when it is applied.
       counters.sets += batch.sets - (entry === undefined ? 0 : 1)
       counters.deletes += Math.max(0, batch.deletes - (entry === undefined ? 1 : 0))
+    }
+    if (writingReads !== undefined && writingReads.hits + writingReads.misses > 0) {
+      const reads = counters.cacheReads.of(cache)
+      reads.total.hits += writingReads.hits
+      reads.addMisses(this.#absence, writingReads.misses, command)
     }
     if (hits + misses === 0) return
     const ofCache = counters.cacheReads.of(cache)
