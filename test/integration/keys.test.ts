@@ -1,4 +1,6 @@
 /** Tests listing, counting and clearing the keys of a cache, through the SDK and HTTP, against an in-process fleet. */
+import { BentoDriver } from '#sdk/adapters/bentocache.js'
+import { KeyvRinghold } from '#sdk/adapters/keyv.js'
 import { test } from '#tap'
 import { directOnly, Ringhold } from './client.ts'
 import { addNode, settle, startFleet } from './in-process-fleet.ts'
@@ -55,6 +57,43 @@ test('keys are listed, counted and cleared for the whole fleet, from any node', 
       t.match([reply.status, await reply.json()], [status, { code }], path)
     }
     t.equal(await space.count(), 191)
+  })
+
+  await t.test('a prefix of up to 447 bytes finds shortened keys, and a longer one is rejected', async (t) => {
+    const long = client.cache('long')
+    const start = 'x'.repeat(447)
+    const keys = [
+      start,
+      `${start}a`,
+      start + 'a'.repeat(200),
+      start + 'b'.repeat(200),
+      'x'.repeat(446) + 'y'.repeat(200),
+    ]
+    await long.setMany(keys.map((key) => [key, 1]))
+    const refusal = { code: 'RINGHOLD_BAD_OPTION', message: /first 447 bytes.*shorter prefix/ }
+    for (const prefix of [`${start}a`, `${start}*`, '😀'.repeat(112), 'x'.repeat(20_000)]) {
+      await t.rejects(long.clear({ prefix, failOpen: true }), refusal)
+      await t.rejects(long.count({ prefix }), refusal)
+      await t.rejects(long.keys({ prefix }).next(), refusal)
+      await t.rejects(long.entries({ prefix }).next(), refusal)
+    }
+    t.equal(await long.count({ prefix: start }), 4)
+    await long.clear({ prefix: start })
+    t.strictSame(await long.getMany(keys), [undefined, undefined, undefined, undefined, 1])
+  })
+
+  await t.test('Keyv and BentoCache, which hide errors, can clear a namespace of any length', async (t) => {
+    const cache = client.cache('namespaces')
+    await cache.set('x'.repeat(100) + '!'.repeat(600), 1)
+    for (const namespace of ['x'.repeat(447), 'x'.repeat(20_000), '😀'.repeat(112)]) {
+      const keyv = Object.assign(new KeyvRinghold(cache), { namespace })
+      for (const store of [keyv, new BentoDriver({ cache, prefix: namespace })]) {
+        for (const key of ['!', '!'.repeat(200)]) await store.set(key, '1')
+        t.equal(await cache.count(), 3)
+        await store.clear()
+        t.equal(await cache.count(), 1)
+      }
+    }
   })
 
   await t.test('an invalid page limit or cursor is rejected', async (t) => {

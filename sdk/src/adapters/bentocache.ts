@@ -8,7 +8,7 @@ import type { Cache } from '../cache-type.ts'
 import { localClears, runningClears, startingBuses, storePrefixes, watchLateDeletes } from './bentocache-order.ts'
 import { aCache, aString, checkedOptions, checkValue, type OptionTable } from './option-checks.ts'
 import { warnAndThrowOf } from './warnings.ts'
-import { oneCall, replaceCached, untilDeleted } from './writes.ts'
+import { oneCall, replaceCached, untilDeleted, withAnyPrefix } from './writes.ts'
 
 export { BentoBus, type BentoBusOptions, ringholdBus } from './bentocache-bus.ts'
 
@@ -90,7 +90,7 @@ export class BentoDriver {
   }
 
   clear(): Promise<void> {
-    const cleared = this.#run(() => this.#cache.clear({ prefix: `${this.#prefix}:` }))
+    const cleared = this.#run(() => this.#cache.clear({ prefix: `${this.#prefix}:`, ...withAnyPrefix }))
     runningClears.add(cleared)
     return cleared.finally(() => runningClears.delete(cleared))
   }

@@ -11,7 +11,7 @@ import type { Cache } from '../cache-type.ts'
 import type { RingholdError } from '../protocol/index.ts'
 import { aCache, checkedOptions, checkValue, type NoOptions, type OptionTable } from './option-checks.ts'
 import { warnAndThrowOf } from './warnings.ts'
-import { type CachedItem, oneCall, replaceCached, untilDeleted } from './writes.ts'
+import { type CachedItem, oneCall, replaceCached, untilDeleted, withAnyPrefix } from './writes.ts'
 
 /** The maximum number of concurrent commands in one multi-key call. */
 const concurrency = 256
@@ -109,7 +109,7 @@ export class KeyvRinghold extends EventEmitter {
   }
 
   clear(): Promise<void> {
-    return this.#cache.clear(this.#within(this.namespace)).catch(this.#warnAndThrow)
+    return this.#cache.clear({ ...this.#within(this.namespace), ...withAnyPrefix }).catch(this.#warnAndThrow)
   }
 
   async *iterator(namespace?: string): AsyncGenerator<[string, unknown]> {

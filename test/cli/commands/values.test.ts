@@ -109,22 +109,6 @@ test('values pass through a fleet unchanged', async (t) => {
     t.strictSame([digits, ...new Set(values)], ['9007199254740993', '9007199254740993'])
   })
 
-  await t.test('clear finds long keys by a prefix that reaches into their hashed part', async (t) => {
-    for (const [character, count] of [
-      ['x', 447],
-      ['x', 448],
-      ['x', 20_000],
-      ['😀', 112],
-    ] as const) {
-      const prefix = character.repeat(count)
-      const matching = [prefix, `${prefix}!`, prefix + '!'.repeat(200)]
-      const others = [character.repeat(100) + '!'.repeat(600), prefix.slice(0, Math.min(446, prefix.length - 2))]
-      await cache.setMany([...matching, ...others].map((key) => [key, 1] as const))
-      await cache.clear({ prefix })
-      t.strictSame(await cache.getMany([...matching, ...others]), [undefined, undefined, undefined, 1, 1])
-    }
-  })
-
   await t.test('the CLI skips the long keys that a prefix cannot judge, and says how many', async (t) => {
     const long = cache.cache('long')
     const call = (command: string, prefix: string) =>
