@@ -11,6 +11,9 @@ export interface Limits {
 /** The default limits of a cache: keys of up to 512 bytes and values of up to 1 MiB. */
 export const defaultLimits: Limits = { keyBytesMax: 512, valueBytesMax: 1_048_576, contentTypeCharsMax: 255 }
 
+/** The longest prefix of a listing or a clear in the SDK. A shortened key keeps only this much (see long-key.ts). */
+export const prefixBytesMax = 447
+
 /** The highest limits that a cache can be configured with: values of up to 8 MiB. They also apply between nodes. */
 export const highestLimits: Limits = { ...defaultLimits, valueBytesMax: 8_388_608 }
 

@@ -2,7 +2,7 @@
  * The stored form of a key that is longer than nodes accept: its first 447 bytes (in whole characters), `#`, and the
  * hexadecimal SHA-256 of all its UTF-8 bytes. The SDK and the Redis protocol both use this form.
  */
-import { defaultLimits, type Limits } from './limits.ts'
+import type { Limits } from './limits.ts'
 
 /**
  * The longest key that is accepted and shortened with a hash. A longer string is probably a value that was passed as
@@ -11,11 +11,9 @@ import { defaultLimits, type Limits } from './limits.ts'
 export const longKeyBytesMax = 1_048_576
 /** The length of the `#` and the hash at the end of a shortened key. */
 export const digestChars = 65
-/** The longest prefix that can be compared with a shortened key. */
-export const prefixBytesMax: number = defaultLimits.keyBytesMax - digestChars
 /**
- * The key of the option with which an adapter lets `clear` take a longer prefix. It then also deletes the shortened keys
- * that differ from the prefix only in the part that is not stored.
+ * The key of the option with which an adapter lets `clear` take a prefix above `prefixBytesMax`. It then also deletes
+ * the shortened keys that differ from the prefix only in the part that is not stored.
  */
 export const clearsAmbiguousKeys: unique symbol = Symbol.for('ringhold.clearsAmbiguousKeys')
 
