@@ -1096,7 +1096,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'the gossiped first phase of a clear is reported as a clear of its own',
     caughtBy: testOf('node/replication/invalidation/invalidations.test', 'reports a clear once'),
     file: '#node/replication/invalidation/invalidations.js',
-    find: 'this.#options.openRounds.isClearing(cache)',
-    replace: 'false',
+    find: '!endsRound &&',
+    replace: 'false &&',
   },
 ]

@@ -390,3 +390,48 @@ test('each node reports a clear once, although its peers gossip it while it wait
   const final = net.node('a').store.clearedVersion('default')
   t.strictSame(reported, [[final], [final], [final]])
 })
+
+/** Returns a fleet in which the second phase of every clear reaches node b late. */
+function fleetWithLateSecondPhase(delayMs: number): SmallNet {
+  const net = fleetWithKeys(['a', 'b', 'c'])
+  // Only the broadcast of a phase names a ring. Gossip does not.
+  net.fate = ({ to, request }) => {
+    const isPhase = request.type === 'invalidate' && request.ring !== undefined
+    return to === 'b' && isPhase && !request.invalidations[0]?.isFirstPhase ? delayMs : 1
+  }
+  return net
+}
+
+test('a node reports a clear at once and only once if gossip brings the final version first', async (t) => {
+  const net = fleetWithLateSecondPhase(3_000)
+  // Gossip then lists two caches, and does not look like the second phase.
+  const { engine, moment } = net.node('b')
+  engine.invalidate({ cache: 'other' }, moment, () => {})
+  net.node('b').perform(engine.takeEffects())
+  net.run(invalidationMs)
+  clear(net, 'a')
+  net.run(2_500)
+  const finals = ['other', 'default'].map((cache) => net.node('a').store.clearedVersion(cache))
+  t.strictSame(net.node('b').invalidated, finals)
+  net.run(2 * broadcastMsMax)
+  for (const { invalidated } of net.nodes.values()) t.strictSame(invalidated, finals)
+})
+
+test('a node that never gets the second phase of a clear still reports a later one that it has missed', async (t) => {
+  const net = fleetWithKeys(['a', 'b', 'c'])
+  clear(net, 'a')
+  net.run(1)
+  net.fate = ({ to, request }) => (to === 'b' && request.type === 'invalidate' ? 60_000 : 1)
+  net.run(invalidationMs)
+  net.setView({ a: 'alive', b: 'dead', c: 'alive' }, ['a', 'c'])
+  net.run(100)
+  clear(net, 'c')
+  net.run(100)
+  net.fate = () => 1
+  net.setView(net.all)
+  const final = net.node('c').store.clearedVersion('default')
+  net.run(3_000)
+  t.equal(net.node('b').store.clearedVersion('default'), final)
+  net.run(2 * broadcastMsMax)
+  t.strictSame(net.node('b').invalidated, [final])
+})

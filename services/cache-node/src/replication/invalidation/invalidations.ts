@@ -75,6 +75,11 @@ export class Invalidator {
   readonly #options: InvalidatorOptions
   readonly #context: ReplicationContext
   readonly #clears = new Map<string, Clear>()
+  /**
+   * By cache, the version of a clear that has not been reported, because peers pass on a first phase like a finished
+   * clear. It is reported after all if the second phase never comes.
+   */
+  readonly #unreported = new Map<string, Version>()
   readonly #broadcasts: Broadcasts
   readonly #catchUp: CatchUp
   #queue: QueuedRequest[] = []
@@ -143,6 +148,8 @@ export class Invalidator {
     this.#broadcasts.tick()
     this.#catchUp.tick()
     this.#options.openRounds.tick(now)
+    for (const [cache, version] of this.#unreported)
+      if (!this.#options.openRounds.mayBeFirstPhase(cache, version)) this.#report({ cache, version })
     if (this.#queue.length > 0) this.#dropAbandoned()
     if (!this.#options.peers.isAnyAbsent) store.floors.noteAllPresent()
     if (this.#clears.size === 0 || now < this.#nextGossipAt) return
@@ -228,7 +235,7 @@ export class Invalidator {
   }
 
   #apply(invalidations: readonly ReplicatedInvalidation[], endsRound = false): void {
-    const { store, clock, now, effects } = this.#context
+    const { store, clock, now } = this.#context
     const clearedCaches = new Set<string>()
     const tagsByCache = new Map<string, number[]>()
     for (const invalidation of invalidations) {
@@ -254,13 +261,19 @@ export class Invalidator {
       if (tag === undefined) clearedCaches.add(cache)
       else if (tagsByCache.has(cache)) tagsByCache.get(cache)?.push(tag)
       else tagsByCache.set(cache, [tag])
-      // Peers pass on the first phase of a clear like a finished one, but only its second phase is reported.
-      const isUnfinished =
-        isFirstPhase || (tag === undefined && !endsRound && this.#options.openRounds.isClearing(cache))
-      if (!isUnfinished) effects.push({ type: 'invalidated', cache, isOfTag: tag !== undefined, version })
+      if (isFirstPhase) continue
+      const mayBeUnfinished =
+        tag === undefined && !endsRound && this.#options.openRounds.mayBeFirstPhase(cache, version)
+      if (mayBeUnfinished) this.#unreported.set(cache, version)
+      else this.#report(invalidation)
     }
     for (const cache of clearedCaches) this.#options.watches.cleared(cache)
     for (const [cache, tags] of tagsByCache) this.#options.watches.cleared(cache, tags)
+  }
+
+  #report({ cache, tag, version }: Pick<ReplicatedInvalidation, 'cache' | 'tag' | 'version'>): void {
+    if (tag === undefined) this.#unreported.delete(cache)
+    this.#context.effects.push({ type: 'invalidated', cache, isOfTag: tag !== undefined, version })
   }
 
   /**

@@ -43,11 +43,12 @@ export class OpenRounds {
     return false
   }
 
-  /** Returns whether a clear of the whole cache awaits its second phase. */
-  isClearing(cache: string): boolean {
-    return this.#rounds.some((round) =>
+  /** Returns whether a clear of the whole cache awaits its second phase, and `version` is not that phase's version. */
+  mayBeFirstPhase(cache: string, version: Version): boolean {
+    const clears = this.#rounds.filter((round) =>
       round.invalidations.some((each) => each.cache === cache && each.tag === undefined),
     )
+    return clears.length > 0 && !clears.some((round) => isLaterFromInitiator(round, version))
   }
 
   tick(now: number): void {
@@ -70,10 +71,14 @@ export class OpenRounds {
 
 /** Returns whether a message with the given version is the second phase of this two-phase invalidation. */
 function isEndedBy(round: OpenRound, message: readonly ReplicatedInvalidation[], version: Version): boolean {
-  // The lowest bits of a version identify the node that issued it.
-  if (version <= round.version || version % nodeIdsMax !== round.version % nodeIdsMax) return false
   return (
+    isLaterFromInitiator(round, version) &&
     message.length === round.invalidations.length &&
     round.invalidations.every(({ cache, tag }, at) => message[at]?.cache === cache && message[at].tag === tag)
   )
+}
+
+function isLaterFromInitiator(round: OpenRound, version: Version): boolean {
+  // The lowest bits of a version identify the node that issued it.
+  return version > round.version && version % nodeIdsMax === round.version % nodeIdsMax
 }
