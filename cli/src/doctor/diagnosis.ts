@@ -143,7 +143,7 @@ function missingMembers({ survey, stats }: Evidence): Finding[] {
         const advice = 'Other nodes accept it, so RINGHOLD_TOKENS differs between nodes. Give all nodes the same file.'
         return problem('unreachable', [name], `${name} refuses this command: ${silence}`, advice)
       }
-      const advice = `Other nodes report it as alive. If clients cannot reach ${url}, set RINGHOLD_URL on that node. Otherwise, check whether its process is stalled.`
+      const advice = `Other nodes report it as alive. Check that no firewall blocks its ports, and that its process is not stalled. If ${url} is the wrong address for clients, set RINGHOLD_URL on that node.`
       return problem('unreachable', [name], `${name} is not responding at ${url}: ${silence}`, advice)
     }
     if (status !== 'dead') return []

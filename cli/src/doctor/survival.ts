@@ -7,7 +7,7 @@ import { ringOf, type Topology } from '@ringhold/sdk/internal/protocol'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { NodeStats } from '../fleet/node-api.ts'
 import { type Survey, viewsOf } from '../fleet/survey.ts'
-import { listText, percentText } from '../output/format.ts'
+import { listText, percentText, plural } from '../output/format.ts'
 import { printable } from '../output/terminal.ts'
 
 /** The kinds of failure domain, smallest first. */
@@ -68,17 +68,26 @@ export function survivalOf(survey: Survey, stats: ReadonlyMap<string, NodeStats>
   return { copies: view.copies, nodes, failures: domains.flatMap((domain) => failuresOf(domain, nodes, ring)) }
 }
 
-/** Returns one sentence for each kind of domain, about its costliest failure. */
+/**
+ * Returns one sentence for each kind of domain, about its costliest failure. It promises nothing while copies are
+ * missing or a node is silent.
+ */
 export function survivalSentences({ nodes, failures }: Survival): string[] {
   if (nodes.length === 0) return []
+  const silent = nodes.filter(({ stats }) => !stats).map(({ node }) => printable(node))
+  const lackingTokens = sumOver(nodes, ({ stats }) => stats?.copies.underReplicatedTokens)
   const sentences = domains.map((domain) => {
     const all = failures.filter((failure) => failure.domain === domain)
     const [worst] = all
     const unknown = nodes.filter((node) => node[domain] === undefined).map(({ node }) => printable(node))
     const variable = `RINGHOLD_${domain.toUpperCase()}`
+    if (worst?.nodes.length === nodes.length) return `Losing the only ${domain} would cost all entries.`
+    if (lackingTokens > 0)
+      return `Losing a ${domain} could cost entries now, because ${plural(lackingTokens, 'ring token')} may be under-replicated.`
+    if (silent.length > 0 && !worst?.lostTokens)
+      return `The cost of losing a ${domain} is unknown, because ${listText(silent)} sent no statistics.`
     if (worst === undefined || (unknown.length > 0 && worst.lostTokens === 0))
       return `The cost of losing a ${domain} is unknown, because ${variable} is not set${worst ? ` on ${listText(unknown)}` : ''}.`
-    if (worst.nodes.length === nodes.length) return `Losing the only ${domain} would cost all entries.`
     const cost =
       worst.lostShare === 0
         ? 'no entries'
@@ -86,8 +95,10 @@ export function survivalSentences({ nodes, failures }: Survival): string[] {
     const memory = all.every(({ hasSpareMemory }) => hasSpareMemory) ? 'have enough memory' : 'would have to evict'
     return `Losing a ${domain} would cost ${cost}${worst.hasSpareMemory === undefined ? '' : `, and the other nodes ${memory}`}.`
   })
-  // A default zone says nothing about the availability zone.
-  const hasZones = nodes.some(({ zone, machine }) => zone !== undefined && zone !== machine)
+  // A default zone says nothing about the availability zone. It is named after the machine, which is usually the host.
+  const hasZones = nodes.some(
+    ({ zone, machine, host, stats }) => zone !== undefined && zone !== (stats ? machine : (machine ?? host)),
+  )
   return hasZones ? sentences : sentences.with(-1, 'No availability zones are set (RINGHOLD_ZONE).')
 }
 

@@ -182,6 +182,25 @@ test('the prediction counts entries that lack their replica, and promises nothin
   ])
 })
 
+test('the prediction promises nothing while a node is silent or copies are missing, and says why', async (t) => {
+  const sentencesOf = (more: Row, silent?: string) => {
+    const { survey, stats } = fleetOf(
+      ['a', 'b', 'c'].map((machine) => ({ machine, url: `http://${machine}`, ...more })),
+    )
+    return survivalSentences(survivalOf(survey, new Map([...stats].filter(([name]) => name !== silent))))
+  }
+  t.strictSame(sentencesOf({}, 'n2'), [
+    'The cost of losing a node is unknown, because n2 sent no statistics.',
+    'The cost of losing a machine is unknown, because n2 sent no statistics.',
+    'No availability zones are set (RINGHOLD_ZONE).',
+  ])
+  t.strictSame(sentencesOf({ copies: { underReplicatedTokens: 5 } }), [
+    'Losing a node could cost entries now, because 15 ring tokens may be under-replicated.',
+    'Losing a machine could cost entries now, because 15 ring tokens may be under-replicated.',
+    'No availability zones are set (RINGHOLD_ZONE).',
+  ])
+})
+
 test('missing copies and an unready node stay problems, with a broken link as their cause', async (t) => {
   const [missing] = diagnose(
     fleetOf(on('ab', { gossip: { brokenLinks: [link] }, copies: { underReplicatedTokens: 1 } })),
