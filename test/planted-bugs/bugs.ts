@@ -1051,7 +1051,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: '0',
   },
   {
-    name: 'a replica is not told of missed writes if no third node can probe it',
+    name: 'a replica does not learn of missed writes if no third node can probe it',
     caughtBy: blockedConnections,
     file: '#node/replication/commands/hinted-handoff.js',
     find: 'this.#options.peers.missedWrite(owner);',
