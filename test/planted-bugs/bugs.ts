@@ -1026,8 +1026,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a node does not keep a connection to its fixed witness',
     caughtBy: testOf('sim/one-way.test', 'connections to few'),
     file: '#node/membership/unreached.js',
-    find: 'this.#keepWitnessConnected();',
-    replace: '',
+    find: 'witness === undefined ||',
+    replace: 'true ||',
   },
   {
     name: 'a refusal leads to a death without a question to the fixed witness',

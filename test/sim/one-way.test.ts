@@ -2,6 +2,7 @@
 import { delayedEchoesMax } from '#node/membership/echoes.js'
 import { type Gossip, missingWritesMax } from '#node/membership/messages/message.js'
 import { soughtMembersMax } from '#node/membership/reconnector.js'
+import { defaultSettings } from '#node/membership/settings.js'
 import { test } from '#tap'
 import { sampledCases } from '../sample.ts'
 import type { FleetOptions, SimFleet, SimProcess } from './fleet.ts'
@@ -181,6 +182,50 @@ test('a reset of the connection that the fixed witness had open is a crash only 
       t.not(foundMs, undefined, say(`${finder}: a crash is found at once`))
     })
   }
+})
+
+test('a fixed witness that is too busy to probe still prevents a takeover, but not after a crash', async (t) => {
+  for (const finder of ['replication', 'gossip', 'silence']) {
+    underSeeds(t, 3, (seed, say) => {
+      const { fleet, node, peers } = fleetOf(8, { seed })
+      const [witness, replica] = peers as [SimProcess, SimProcess]
+      const [template] = fleet.record(witness, 600)
+      // Only the witness hears the node and has a connection from it, as in a large fleet.
+      block(fleet.firewalls, [node], peers.slice(1))
+      fleet.run(20)
+      for (const peer of peers.slice(1)) peer.connections.delete(node.instance)
+      block(finder === 'silence' ? fleet.firewalls : fleet.rejections, peers, [node])
+      const probe = { ...template, type: 'probe', deadlineMs: 10_000, target: { name: node.name, peer: node.url } }
+      for (let id = 1; id <= defaultSettings.indirectProbesMax; id++)
+        witness.membership.receive(-id, probe as never, witness.clock.now())
+      const { membership, clock } = replica
+      if (finder === 'gossip') replica.perform(membership.disconnected(node.url, clock.now()))
+      else if (finder === 'silence') replica.perform(membership.probeSilent(node.name, clock.now()))
+      else replica.perform(membership.probeRefusing(node.name, clock.now()))
+      fleet.run(finder === 'silence' ? 1_200 : 100)
+      const takeovers = [...having(fleet, 'crashed'), ...having(fleet, 'unresponsive')]
+      t.strictSame([takeovers, replica.membership.detectorCounts.deaths], [[], 0], say(finder))
+      if (finder === 'silence') return
+      node.kill()
+      const foundMs = fleet.msUntil(() => allSee(fleet, node.name, 'dead'), 150)
+      t.not(foundMs, undefined, say(`${finder}: a crash is found at once`))
+    })
+  }
+})
+
+test('a node soon repeats a failed contact with its fixed witness, and replaces a connection at once', async (t) => {
+  const fleet = warmFleet(6, { seed: 1, settings: { gossipIntervalMs: 3_600_000, probeTimeoutMs: 3_600_000 } })
+  const [node, witness, other] = fleet.processes as [SimProcess, SimProcess, SimProcess]
+  const isConnected = () => witness.connections.has(node.instance)
+  block(fleet.rejections, [node], [witness])
+  fleet.run(1_000)
+  t.notOk(isConnected())
+  fleet.rejections.clear()
+  t.not(fleet.msUntil(isConnected, 700), undefined, 'after a failure')
+  witness.connections.clear()
+  t.strictSame(node.membership.connectionOutdated(other.url, node.clock.now()), [])
+  node.perform(node.membership.connectionOutdated(witness.url, node.clock.now()))
+  t.not(fleet.msUntil(isConnected, 10), undefined, 'after a rotation of the secret')
 })
 
 test('a node contacts its fixed witness before their connection is idle for a minute', async (t) => {

@@ -4,6 +4,7 @@ import { createServer } from 'node:net'
 import { until } from '#support/until.ts'
 import { test } from '#tap'
 import { echo, framed, gossipPeer, type Reply, requester, say } from './gossip-peer.ts'
+import { keyringOf } from './peer-listener.ts'
 
 test('a gossip connection stays open and is reused for later requests', async (t) => {
   const peer = await gossipPeer(t, echo)
@@ -163,4 +164,17 @@ test('a request fails if the upgrade does not complete within the connect timeou
   const { port } = silent.address() as AddressInfo
   const { ask } = requester(t, { connectTimeoutMs: 50 })
   t.equal(await ask(`http://127.0.0.1:${port}`), 'failed')
+})
+
+test('an idle connection that is closed for a newer secret is reported, so that it can be replaced', async (t) => {
+  const peer = await gossipPeer(t, echo)
+  const keyring = keyringOf([], { isInsecure: true })
+  const outdated: string[] = []
+  const { ask, links, lost } = requester(t, { keyring, onOutdated: (url) => outdated.push(url) })
+  await ask(peer.url)
+  keyring.replace(['a newer secret'])
+  for (let second = 0; second < 3; second++) links.tick()
+  await until(() => outdated.length > 0, 'the close is reported')
+  t.equal(await ask(peer.url), 'hello, you say')
+  t.strictSame([outdated, lost, peer.connections()], [[peer.url], [], 2])
 })

@@ -129,11 +129,9 @@ export class IndirectProber {
     if (probe.padding !== undefined) return void this.#answer(requestId, { outcome: 'unknown', padding })
     if (seniority) this.#keep(seniority)
     const member = this.#core.memberList.get(target.name)
-    if (member?.urls.peer !== target.peer || this.#inFlight >= this.#core.settings.indirectProbesMax) {
-      this.#answer(requestId, { outcome: 'unknown' })
-      return
-    }
+    if (member?.urls.peer !== target.peer) return void this.#answer(requestId, { outcome: 'unknown' })
     const { contacts, settings, now: since } = this.#core
+    if (this.#inFlight >= settings.indirectProbesMax) return void this.#answerUnprobed(requestId, probe, member)
     let answered = false
     const done = (outcome: ExchangeOutcome): void => {
       if (answered) return
@@ -160,8 +158,18 @@ export class IndirectProber {
     const sent = this.#core.send(target.peer, message, done, ownDeadlineMs)
     if (!sent) {
       this.#inFlight--
-      this.#answer(requestId, { outcome: 'unknown' })
+      this.#answerUnprobed(requestId, probe, member)
     }
+  }
+
+  /**
+   * Answers a request for which this node is too busy. It may be the only one that hears the member, and all replicas
+   * ask the same fixed witness, so an open connection from the member must then prevent a takeover.
+   */
+  #answerUnprobed(requestId: number, { afterRefusal }: Probe, member: Member): void {
+    const { contacts } = this.#core
+    const seemsRunning = afterRefusal ? !contacts.refused(member) : contacts.other.isConnected(member.instance)
+    this.#answer(requestId, { outcome: 'unknown', ...(seemsRunning && { seemsRunning }) })
   }
 
   /** Removes and returns a rival's seniority for the reply to a process that may accept no connections. */

@@ -23,6 +23,8 @@ import { cutOffAfterMs } from './settings.ts'
 
 /** How often a node contacts its fixed witness, whose connection would close after an idle minute. */
 const witnessContactMs = 10_000
+/** How soon a failed contact is repeated. */
+const witnessRetryMs = 500
 
 export class UnreachedDetector {
   readonly #core: MembershipCore
@@ -36,7 +38,7 @@ export class UnreachedDetector {
   /** When an outside peer last replied, on the clock of `now`. */
   #repliedAt = Number.NEGATIVE_INFINITY
   /** The process that was last contacted as the fixed witness, and the awake time at which that is due again. */
-  #witness: { readonly instance: string; readonly dueAt: number } | undefined
+  #witness: { readonly instance: string; readonly url: string; dueAt: number } | undefined
 
   constructor(core: MembershipCore, builder: MessageBuilder) {
     this.#core = core
@@ -81,6 +83,13 @@ export class UnreachedDetector {
     if (this.#core.contacts.lacksEchoes(from.name)) this.requested(from)
   }
 
+  /** Contacts the fixed witness again if this node has closed a connection to it. */
+  connectionOutdated(peerUrl: string): void {
+    if (this.#witness?.url !== peerUrl || this.#core.self.status === 'left') return
+    this.#witness = undefined
+    this.#keepWitnessConnected()
+  }
+
   tick(): void {
     const { awake, effects } = this.#core
     if (!this.#expectsRequests) this.#requestedAt = awake
@@ -98,8 +107,15 @@ export class UnreachedDetector {
     // In a smaller fleet, a probing node asks all other members anyway.
     const witness = liveCount > settings.indirectProbeCount + 2 ? fixedWitnessOf(core, self) : undefined
     if (witness === undefined || (witness.instance === this.#witness?.instance && awake < this.#witness.dueAt)) return
-    this.#witness = { instance: witness.instance, dueAt: awake + witnessContactMs }
-    core.send(witness.urls.peer, this.#builder.bare(), () => {})
+    const contact = { instance: witness.instance, url: witness.urls.peer, dueAt: awake + witnessContactMs }
+    this.#witness = contact
+    const retry = (): void => {
+      contact.dueAt = core.awake + witnessRetryMs
+    }
+    const isSent = core.send(contact.url, this.#builder.bare(), ({ type }) => {
+      if (type !== 'reply') retry()
+    })
+    if (!isSent) retry()
   }
 
   #isReportDue(awake: number): boolean {

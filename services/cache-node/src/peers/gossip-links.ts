@@ -21,6 +21,8 @@ export interface GossipLinksOptions {
   readonly onCompleted: (id: number, result: ExchangeResult, peerUrl: string) => void
   /** Called when an established connection breaks, unless this node closed it. */
   readonly onLost: (peerUrl: string) => void
+  /** Called when this node has closed an idle connection, because it did not use the newest secret. */
+  readonly onOutdated?: (peerUrl: string) => void
   readonly onProblem: (peerUrl: string, problem: Error) => void
 }
 
@@ -67,7 +69,7 @@ export class GossipLinks {
   }
 
   #linkTo(peerUrl: string): GossipLink {
-    const { protocol, pool, keyring, connectTimeoutMs, onCompleted, onLost, onProblem } = this.#options
+    const { protocol, pool, keyring, connectTimeoutMs, onCompleted, onLost, onOutdated, onProblem } = this.#options
     let lastProblem: Error | undefined
     const link: GossipLink = new PeerLink({
       url: peerUrl,
@@ -83,6 +85,7 @@ export class GossipLinks {
       onLost: () => {
         if (!this.#retired.includes(link)) onLost(peerUrl)
       },
+      onOutdated: () => onOutdated?.(peerUrl),
       onProblem: (problem) => {
         lastProblem = problem
         onProblem(peerUrl, problem)

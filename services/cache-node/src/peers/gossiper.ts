@@ -84,6 +84,7 @@ export class Gossiper {
       connectTimeoutMs,
       onCompleted: (id, result, peerUrl) => this.#onResult(id, result, peerUrl),
       onLost: (peerUrl) => this.#perform(membership.disconnected(peerUrl, this.#now())),
+      onOutdated: (peerUrl) => this.#perform(membership.connectionOutdated(peerUrl, this.#now())),
       onProblem: (to, problem) => logger.trace({ to, err: problem }, 'a gossip request failed'),
     })
   }
