@@ -5,6 +5,7 @@ import { BentoBus, BentoDriver } from '@ringhold/sdk/bentocache'
 import { KeyvRinghold } from '@ringhold/sdk/keyv'
 import { msgpack } from '@ringhold/sdk/msgpack'
 import { cacheComponentsHandler, cacheHandler } from '@ringhold/sdk/next'
+import { startTracing, stopTracing } from '@ringhold/sdk/opentelemetry'
 import {
   expressRateLimitStore,
   fastifyRateLimitStore,
@@ -47,7 +48,12 @@ export function adapters({ cache }) {
       'rate-limiter-flexible': () => points.consume('ada'),
       '@nestjs/throttler': () => nest.increment('ada', ttlMs, 1e9, ttlMs, 'default'),
     }
-    return Object.entries(calls).map(([name, call]) => [name, call, () => cache.increment(key)])
+    const increment = () => cache.increment(key)
+    return [
+      ...Object.entries(calls).map(([name, call]) => [name, call, increment]),
+      // No provider records the spans, so this is the adapter's own cost. The baseline ends each round.
+      ['OpenTelemetry', increment, increment, [() => startTracing(), stopTracing]],
+    ]
   }
 
   function value({ key, value, text, store: [store] }) {

@@ -29,6 +29,7 @@ export function cli({ fleet, valkeyPort, folder }) {
       ['ping', ours(['ping']), theirs(['ping'])],
       ['incr', ours(['incr', key]), theirs(['incr', key])],
       ['stats', ours(['stats']), theirs(['info'])],
+      ['misses', ours(['misses', '--cache', 'default']), theirs(['info', 'stats'])],
       ['members', ours(['members']), theirs(['role'])],
     ]
   }

@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Ringhold } from '@ringhold/sdk'
 import { giveUp, optionsOf } from '../../chaos/options.ts'
+import { freePorts } from '../../test/support/free-ports.ts'
 import { startNodes, timeouts } from '../nodes.js'
 import { library } from '../peers/libraries.js'
 import { host } from '../peers/processes.js'
@@ -65,6 +66,8 @@ const context = {
   fleet,
   valkeyPort: pair.ports[0],
   cache: await Ringhold.connect({ nodes: fleet.urls, ...timeouts }),
+  // No node listens on this port.
+  offline: new Ringhold({ nodes: `http://${host}:${(await freePorts(1))[0]}` }),
   valkey: await connect(pair.ports[0]),
   port: await connect(fleet.redisPorts[0]),
 }

@@ -27,7 +27,7 @@ export function deliveryOf(subscribe, publish) {
   }
 }
 
-export function sdk({ cache, valkey }) {
+export function sdk({ cache, offline, valkey }) {
   const deliveries = [
     deliveryOf(
       (receive) => cache.subscribe('heard', ({ value }) => receive(value)),
@@ -44,14 +44,17 @@ export function sdk({ cache, valkey }) {
   const near = cache.cache('near', { nearCache: { bytesMax: 16 * 2 ** 20 } })
 
   function single({ key }) {
-    const limiter = cache.limiter('api', { limit: 1_000_000, periodMs: 1_000 })
+    const policy = { limit: 1_000_000, periodMs: 1_000 }
+    const [limiter, localLimiter] = [cache, offline].map((client) => client.limiter('api', policy))
+    const limit = () => valkey.eval(limitScript, { keys: ['api:ada'] })
     const lock = async () => {
       await valkey.set('job', 'me', { NX: true, PX: 30_000 })
       await valkey.eval(unlockScript, { keys: ['job'], arguments: ['me'] })
     }
     return [
       ['increment', () => cache.increment(key), () => valkey.incr(key)],
-      ['limiter.consume', () => limiter.consume('ada'), () => valkey.eval(limitScript, { keys: ['api:ada'] })],
+      ['limiter.consume', () => limiter.consume('ada'), limit],
+      ['limiter.consume in an outage', () => localLimiter.consume('ada', { failOpen: true }), limit],
       ['withLock', () => cache.withLock('job', () => 1), lock],
     ]
   }
@@ -70,9 +73,21 @@ export function sdk({ cache, valkey }) {
     const getAndTouch = async () => JSON.parse(await valkey.getEx(key, { type: 'PX', value: ttlMs }))
     const remove = [() => cache.delete(key), () => valkey.del(key)]
     const storeStale = [() => cache.set(key, value, { ttlMs, staleMs: ttlMs }), store[1]]
+    /** Returns the rows for a value in which each row has a member of a built-in type. Valkey keeps its text. */
+    const typed = (name, at) => {
+      const [typedKey, rows] = [`${name}:${key}`, value.rows.map(({ id }) => ({ id, at }))]
+      const writes = [() => cache.set(typedKey, rows, { ttlMs }), () => put(typedKey, rows)]
+      return [
+        [`set with ${name}`, ...writes],
+        [`get with ${name}`, () => cache.get(typedKey), () => read(typedKey), writes.map(once)],
+      ]
+    }
     return [
       ['set', ...store],
       ['get', () => cache.get(key), () => read(key)],
+      ['get after a write', () => cache.get(key), () => read(key), store],
+      ...typed('Date', new Date()),
+      ...typed('Temporal', Temporal.Now.instant()),
       ['getEntry', () => cache.getEntry(key), () => Promise.all([read(key), valkey.pTTL(key)])],
       ['get from a near cache', () => near.get(`near:${key}`), () => read(key), [storeNear, () => undefined]],
       ['has', () => cache.has(key), () => valkey.exists(key)],
