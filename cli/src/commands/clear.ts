@@ -75,7 +75,7 @@ export async function clearCache(context: Context, { cache, ...selection }: Sele
 
 /**
  * Deletes the keys that certainly start with a prefix, and returns the number of shortened keys that it cannot judge.
- * The SDK's `clear` would delete those too.
+ * The SDK's `clear` rejects a prefix above 447 bytes, and would compare a shorter one with the hash.
  */
 async function deleteByName(target: Cache, prefix: string): Promise<number> {
   // The prefix may be a whole long key, which the listing cannot recognize.
