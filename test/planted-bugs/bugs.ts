@@ -426,7 +426,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'a node does not adopt the version floors of its peers',
     caughtBy:
-      'a new coordinator receives a version floor instead of tombstones, then pulls from a source that missed the delete',
+      'the source of a sync crashes, and a former replica still holds an entry whose tombstone has been dropped',
     file: '#node/replication/floor-exchange.js',
     find: 'if (ttlMs > 0)',
     replace: 'if (false)',
