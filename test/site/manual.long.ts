@@ -126,6 +126,8 @@ test('the site', async (t) => {
       visit(t, viewport, async (page) => {
         await open(page, site)
         for (const [query, expected] of Object.entries(searches)) {
+          // The box would restore the previous query, and could show its results first.
+          await page.evaluate('sessionStorage.clear()')
           await page.getByRole('button', { name: 'Search', exact: true }).click()
           await page.locator('#localsearch-input').fill(query)
           const results = page.locator('.VPLocalSearchBox a.result')
