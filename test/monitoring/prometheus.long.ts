@@ -69,7 +69,14 @@ test('Prometheus scrapes two fleets, each dashboard query keeps them apart, and 
       const query = expr.replaceAll('$__rate_interval', '10s').replaceAll('$instance', '.*')
       const hasBoth = async () => (await fleetsOf(query.replaceAll('$fleet', '.*'))).size === 2
       await until(hasBoth, `${title} has data for both fleets: ${query}`, { everyMs: 500 })
-      t.strictSame([...(await fleetsOf(query.replaceAll('$fleet', 'other')))], ['other'], title)
+      // A scrape that times out hides a fleet's series until the next one.
+      let selected = new Set<unknown>()
+      const hasAny = async () => {
+        selected = await fleetsOf(query.replaceAll('$fleet', 'other'))
+        return selected.size > 0
+      }
+      await until(hasAny, `${title} has data for the selected fleet: ${query}`, { everyMs: 500 })
+      t.strictSame([...selected], ['other'], title)
     }
   }
   t.equal((await fleetsOf('ALERTS{alertname="RingholdRingsDiffer"}')).size, 0)
