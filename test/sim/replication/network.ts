@@ -98,6 +98,11 @@ export class Network {
     this.#plan = plan
   }
 
+  /** The latency between two nodes, unless one of them is slow. */
+  get latencyMs(): Range {
+    return this.#plan.latencyMs
+  }
+
   cut(from: string, to: string): void {
     const pair = `${from}>${to}`
     this.cuts.set(pair, (this.cuts.get(pair) ?? 0) + 1)

@@ -276,7 +276,7 @@ export class World {
       if (other.name === node.name || this.network.cuts.has(`${node.name}>${other.name}`)) continue
       this.schedule.after(1, () => other.disconnected(node.url))
       // A refused connection can be handled before the close of the others.
-      this.schedule.after(between(this.#closes, this.plan.latencyMs) * 2, () => other.connectionsClosed(node))
+      this.schedule.after(between(this.#closes, this.network.latencyMs) * 2, () => other.connectionsClosed(node))
     }
   }
 
