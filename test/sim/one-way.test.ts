@@ -161,6 +161,23 @@ test('a node whose port is rejected is safe too if it has connections to few of 
   })
 })
 
+test('the fixed witness is asked about a rejected port also while it is being probed itself', async (t) => {
+  underSeeds(t, 2, (seed, say) => {
+    const fleet = warmFleet(20, { seed, zoneOf: (name) => name, settings: { fanout: 1, heartbeatsPerMessage: 1 } })
+    const [node, witness, ...others] = fleet.processes as [SimProcess, SimProcess, ...SimProcess[]]
+    fleet.run(600)
+    block(fleet.rejections, [witness, ...others], [node])
+    // The probes of the witness stay open for as long as it is paused.
+    witness.freeze()
+    for (const peer of others)
+      for (const { url } of [witness, node]) peer.perform(peer.membership.disconnected(url, peer.clock.now()))
+    fleet.run(50)
+    witness.thaw()
+    fleet.run(1_500)
+    t.strictSame([having(fleet, 'crashed'), fleet.falsePositives], [[], []], say('it is neither crashed nor dead'))
+  })
+})
+
 test('a reset of the connection that the fixed witness had open is a crash only once its own closes', async (t) => {
   for (const finder of ['replication', 'gossip']) {
     underSeeds(t, 3, (seed, say) => {

@@ -250,9 +250,11 @@ export class Detector {
     const accept = (relay: string): boolean =>
       relay !== name && memberList.livePeer(relay)?.status === 'alive' && !this.#probeRounds.has(relay)
     const relays = sample([...memberList.live], settings.indirectProbeCount, { random, accept })
-    // The fixed witness may be the only one that has a connection from a member whose port is rejected.
+    // The fixed witness may be the only one that has a connection from a member whose port is rejected. So it is asked
+    // even while it is being probed itself, which a slow heartbeat is enough to cause.
     const fixed = round.hasRefusal ? fixedWitnessOf(this.#core, member)?.name : undefined
-    if (fixed !== undefined && accept(fixed) && !relays.includes(fixed)) relays.push(fixed)
+    if (fixed !== undefined && memberList.livePeer(fixed)?.status === 'alive' && !relays.includes(fixed))
+      relays.push(fixed)
     for (const relay of relays) {
       const message: Probe = { ...this.#builder.probe(member), ...(round.hasRefusal && { afterRefusal: true }) }
       const to = memberList.livePeer(relay)?.urls.peer
