@@ -35,6 +35,7 @@ export interface SessionHost {
   /** The capability bits that the node announces in its handshake. */
   readonly knows: number
   readonly refusesBatches: boolean
+  readonly refusedBatches: number[]
   topology(): { readonly ring: string }
   take(exchange: Exchange): void
 }
@@ -164,6 +165,7 @@ export class FakeSession {
   #runBatch(batch: Received): void {
     const whole = new Exchange(this, batch)
     if (this.#node.refusesBatches) {
+      this.#node.refusedBatches.push(whole.sequence)
       whole.answer(new RingholdError('RINGHOLD_VALUE_TOO_LARGE'))
       return
     }

@@ -80,12 +80,15 @@ export async function unreliableNode(t: Test, refusesBatches = false) {
     url: fake.url,
     /** How many commands were executed while an earlier one was waiting for its retry. */
     reordered: 0,
+    /** Returns whether a refused batch has arrived again, which shows that its refusal was lost. */
+    hasLostRefusal: () => new Set(fake.refusedBatches).size < fake.refusedBatches.length,
     /** Sets the faults of the next commands. The command at `cutAt`, and those that came with it, lose their replies. */
     plan(planned: readonly Fault[], cutAt = -1, beforeCut?: () => void): void {
       faults = [...planned]
       untilCut = cutAt
       onCut = beforeCut
       refused.clear()
+      fake.refusedBatches.length = 0
     },
   }
   return node
