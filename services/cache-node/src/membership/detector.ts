@@ -250,8 +250,8 @@ export class Detector {
     const accept = (relay: string): boolean =>
       relay !== name && memberList.livePeer(relay)?.status === 'alive' && !this.#probeRounds.has(relay)
     const relays = sample([...memberList.live], settings.indirectProbeCount, { random, accept })
-    // The fixed witness may be the only one that has a connection from a member whose port is rejected. So it is asked
-    // even while it is being probed itself, which a slow heartbeat is enough to cause.
+    // The fixed witness may be the only one that has a connection from a member whose port is rejected. This node
+    // therefore asks the witness even while it probes that witness, as it does after a slow heartbeat.
     const fixed = round.hasRefusal ? fixedWitnessOf(this.#core, member)?.name : undefined
     if (fixed !== undefined && memberList.livePeer(fixed)?.status === 'alive' && !relays.includes(fixed))
       relays.push(fixed)
