@@ -178,6 +178,29 @@ test('the fixed witness is asked about a rejected port also while it is being pr
   })
 })
 
+test('the fixed witness is asked about a rejected port also while it is a suspect', async (t) => {
+  underSeeds(t, 2, (seed, say) => {
+    const fleet = warmFleet(20, { seed, zoneOf: (name) => name, settings: { fanout: 1, heartbeatsPerMessage: 1 } })
+    const [node, witness, ...others] = fleet.processes as [SimProcess, SimProcess, ...SimProcess[]]
+    const [template] = fleet.record(others[0] as SimProcess, 600)
+    // The witness can refute the suspicion only when it runs again.
+    witness.freeze()
+    const rumours = [{ member: { ...witness.membership.self, status: 'suspect' } }]
+    for (const { membership, clock } of others)
+      membership.receive(-1, { ...template, type: 'gossip', rumours, heartbeats: [] } as never, clock.now())
+    t.ok(
+      others.every((peer) => peer.status(witness.name) === 'suspect'),
+      say('the witness is a suspect'),
+    )
+    block(fleet.rejections, [witness, ...others], [node])
+    for (const peer of others) peer.perform(peer.membership.disconnected(node.url, peer.clock.now()))
+    fleet.run(50)
+    witness.thaw()
+    fleet.run(1_500)
+    t.strictSame([having(fleet, 'crashed'), fleet.falsePositives], [[], []], say('it is neither crashed nor dead'))
+  })
+})
+
 test('a reset of the connection that the fixed witness had open is a crash only once its own closes', async (t) => {
   for (const finder of ['replication', 'gossip']) {
     underSeeds(t, 3, (seed, say) => {

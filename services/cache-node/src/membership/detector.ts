@@ -251,10 +251,9 @@ export class Detector {
       relay !== name && memberList.livePeer(relay)?.status === 'alive' && !this.#probeRounds.has(relay)
     const relays = sample([...memberList.live], settings.indirectProbeCount, { random, accept })
     // The fixed witness may be the only one that has a connection from a member whose port is rejected. This node
-    // therefore asks the witness even while it probes that witness, as it does after a slow heartbeat.
+    // therefore asks the witness even while it probes or suspects that witness, which may only have been slow.
     const fixed = round.hasRefusal ? fixedWitnessOf(this.#core, member)?.name : undefined
-    if (fixed !== undefined && memberList.livePeer(fixed)?.status === 'alive' && !relays.includes(fixed))
-      relays.push(fixed)
+    if (fixed !== undefined && memberList.livePeer(fixed) && !relays.includes(fixed)) relays.push(fixed)
     for (const relay of relays) {
       const message: Probe = { ...this.#builder.probe(member), ...(round.hasRefusal && { afterRefusal: true }) }
       const to = memberList.livePeer(relay)?.urls.peer
