@@ -194,11 +194,30 @@ test('the fixed witness is asked about a rejected port also while it is a suspec
     )
     block(fleet.rejections, [witness, ...others], [node])
     for (const peer of others) peer.perform(peer.membership.disconnected(node.url, peer.clock.now()))
-    fleet.run(50)
+    fleet.run(500)
     witness.thaw()
     fleet.run(1_500)
     t.strictSame([having(fleet, 'crashed'), fleet.falsePositives], [[], []], say('it is neither crashed nor dead'))
   })
+})
+
+test('a crash is found within the documented time while the fixed witness is a frozen suspect', async (t) => {
+  for (const hasSidecar of [false, true]) {
+    underSeeds(t, 10, (seed, say) => {
+      const { fleet, node, peers } = fleetOf(5, { seed })
+      const [witness, ...others] = peers as [SimProcess, ...SimProcess[]]
+      witness.freeze()
+      const isSuspect = () => allSee(fleet, witness.name, 'suspect')
+      t.not(fleet.msUntil(isSuspect, 7_000), undefined, say('the witness is a suspect'))
+      // A sidecar keeps the connections of the crashed process open.
+      if (hasSidecar) node.condition = 'down'
+      else node.kill()
+      for (const peer of others) peer.perform(peer.membership.disconnected(node.url, peer.clock.now()))
+      const isDead = () => others.every((peer) => peer.status(node.name) === 'dead')
+      const limitMs = hasSidecar ? 4_000 : 2_500
+      t.not(fleet.msUntil(isDead, limitMs), undefined, say(`the crash is found within ${limitMs} ms`))
+    })
+  }
 })
 
 test('a reset of the connection that the fixed witness had open is a crash only once its own closes', async (t) => {
