@@ -194,6 +194,7 @@ test('the fixed witness is asked about a rejected port also while it is a suspec
     )
     block(fleet.rejections, [witness, ...others], [node])
     for (const peer of others) peer.perform(peer.membership.disconnected(node.url, peer.clock.now()))
+    // The peers have to wait for the witness, however soon the other relays report the refusal.
     fleet.run(500)
     witness.thaw()
     fleet.run(1_500)
@@ -201,7 +202,7 @@ test('the fixed witness is asked about a rejected port also while it is a suspec
   })
 })
 
-test('a crash is found within the documented time while the fixed witness is a frozen suspect', async (t) => {
+test('a crashed node is declared dead in time while the fixed witness is a frozen suspect', async (t) => {
   for (const hasSidecar of [false, true]) {
     underSeeds(t, 10, (seed, say) => {
       const { fleet, node, peers } = fleetOf(5, { seed })
@@ -215,8 +216,25 @@ test('a crash is found within the documented time while the fixed witness is a f
       for (const peer of others) peer.perform(peer.membership.disconnected(node.url, peer.clock.now()))
       const isDead = () => others.every((peer) => peer.status(node.name) === 'dead')
       const limitMs = hasSidecar ? 4_000 : 2_500
-      t.not(fleet.msUntil(isDead, limitMs), undefined, say(`the crash is found within ${limitMs} ms`))
+      t.not(fleet.msUntil(isDead, limitMs), undefined, say(`it is declared dead within ${limitMs} ms`))
     })
+  }
+})
+
+test('a crashed node is declared dead in time if the fixed witness freezes at the same moment', async (t) => {
+  for (const hasSidecar of [false, true]) {
+    for (const size of [4, 12]) {
+      underSeeds(t, 5, (seed, say) => {
+        const { fleet, node, peers } = fleetOf(size, { seed })
+        const [witness, ...others] = peers as [SimProcess, ...SimProcess[]]
+        witness.freeze()
+        if (hasSidecar) node.condition = 'down'
+        else node.kill()
+        const isDead = () => others.every((peer) => peer.status(node.name) === 'dead')
+        const limitMs = hasSidecar ? 7_000 : 2_500
+        t.not(fleet.msUntil(isDead, limitMs), undefined, say(`within ${limitMs} ms among ${size} members`))
+      })
+    }
   }
 })
 
