@@ -257,25 +257,25 @@ export class Detector {
     for (const relay of relays) {
       const message: Probe = { ...this.#builder.probe(member), ...(round.hasRefusal && { afterRefusal: true }) }
       const to = memberList.livePeer(relay)?.urls.peer
-      const shouldReply = accept(relay)
+      const expectsReply = accept(relay)
       let isCounted = false
       const sent =
         to !== undefined &&
         this.#core.send(to, message, (outcome) => {
           if (isCounted) return
           isCounted = true
-          this.#runStep(round, round.indirectResult(this.#indirectProbeFailure(outcome, round, shouldReply)))
+          this.#runStep(round, round.indirectResult(this.#indirectProbeFailure(outcome, round, expectsReply)))
         })
       if (sent) round.expectIndirect(1)
     }
   }
 
-  #indirectProbeFailure(outcome: ExchangeOutcome, round: ProbeRound, shouldReply: boolean): ProbeFailure | undefined {
+  #indirectProbeFailure(outcome: ExchangeOutcome, round: ProbeRound, expectsReply: boolean): ProbeFailure | undefined {
     const { name } = round
     if (outcome.type !== 'reply' || outcome.message.type !== 'probed') {
       // The node that was asked to relay the probe did not reply either. The fault may be local, so lengthen this
       // node's timeouts, unless this node was already probing or suspecting that relay.
-      if (shouldReply) this.#core.health.degrade()
+      if (expectsReply) this.#core.health.degrade()
       return undefined
     }
     const { outcome: found, seemsRunning = false, wasHeard = false } = outcome.message
