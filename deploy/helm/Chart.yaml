@@ -2,6 +2,6 @@ apiVersion: v2
 name: ringhold
 description: A fleet (cluster) of Ringhold, the distributed in-memory cache for Node.js teams
 type: application
-version: 0.13.0
-appVersion: 0.13.0
+version: 0.14.0
+appVersion: 0.14.0
 keywords: [cache, redis]

@@ -8,7 +8,7 @@
 # To customize the deployment, create your own kustomization with this folder as a resource:
 #
 #     resources: [PATH/deploy/kubernetes]
-#     images: [{ name: ringhold-node, newName: registry.example/ringhold-node, newTag: 0.13.0 }]
+#     images: [{ name: ringhold-node, newName: registry.example/ringhold-node, newTag: 0.14.0 }]
 #     replicas: [{ name: ringhold, count: 5 }]
 #
 # In a cluster whose pods have IPv6 as their only or first address, add:

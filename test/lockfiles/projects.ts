@@ -29,7 +29,6 @@ export const npmProjects = {
   installers: { folder: 'test/packages/installers', workspaces: [] },
   nest: { folder: 'examples/nest', workspaces: [sdk] },
   next: { folder: 'test/packages/next', workspaces: [sdk] },
-  'next-15': { folder: 'test/packages/next-15', workspaces: [sdk] },
   'next-site': { folder: 'test/packages/next-site', workspaces: [sdk] },
   nitro: { folder: 'test/packages/nitro', workspaces: [sdk] },
   nuxt: { folder: 'test/packages/nuxt', workspaces: [sdk] },

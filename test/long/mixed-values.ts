@@ -48,19 +48,13 @@ export async function checkMixedValues(t: Test, fleet: RollingFleet, release: st
   }
   await t.resolves(fc.assert(fc.property(values, staysTheSame), { seed }), 'stored typed values keep their meaning')
 
-  // The upgrade step stores these kinds as strings until no process of the previous version runs.
   const due = temporalOf('PlainDate', '2027-01-31')
   const row = { at: new Date(0), due, link: new URL('http://a/'), pattern: /a/ }
-  const converted = { ...row, due: String(due), link: String(row.link), pattern: String(row.pattern) }
   for (const writer of [previous, current]) {
-    await writer.set('k', converted)
+    await writer.set('k', row)
     for (const cache of [previous, current, previous])
-      t.strictSame([await cache.update('k', (it) => it), await cache.get('k')], [converted, converted], 'with the step')
+      t.ok(isSameValue(await cache.update('k', (it) => it), row), 'both keep Temporal objects, URLs and patterns')
   }
-  await previous.set('k', { due })
-  t.strictSame(await current.get('k'), { due: String(due) }, 'an old entry keeps its strings')
-  await current.set('k', row)
-  t.ok(isSameValue(await current.get('k'), row), 'after the step')
 
   await previous.clear()
   await current.set('k', 1)

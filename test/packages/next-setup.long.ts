@@ -5,9 +5,8 @@ import { createTestFleet } from '#node/testing/test-fleet.js'
 import { Ringhold } from '#sdk/index.js'
 import { until } from '#support/until.ts'
 import root, { type Test, test } from '#tap'
-import { root as repository } from '../lockfiles/projects.ts'
 import { FreshFolder } from './fresh-folder.ts'
-import { checksOf, type NextServer, nextIn, polling, spawnNext, startServer } from './next-server.ts'
+import { checksOf, type NextServer, polling } from './next-server.ts'
 import { Shop } from './next-shop.ts'
 import { smallSite } from './next-small-site.ts'
 
@@ -61,33 +60,6 @@ test('standalone servers share pages, data and invalidations only under the same
   await alone.request('/invalidate?tag=headline')
   await checksOf(t, () => [alone]).becomes('/', 'public c')
   t.match(alone.log().match(/^.*ringhold.*$/gim), { length: 1, 0: /RINGHOLD_NODES is not set/ })
-})
-
-test('on Next.js 15.5, two servers share pages, data and invalidations', { timeout }, async (t) => {
-  const { path: cwd, node } = await FreshFolder.with(t, 'next-15')
-  await cp(join(repository, 'examples/next/app/layout.js'), join(cwd, 'app/layout.js'))
-  await cp(join(repository, 'test/packages/next/app/invalidate'), join(cwd, 'app/invalidate'), { recursive: true })
-  const SOURCE = join(cwd, 'source.txt')
-  await writeFile(SOURCE, 'a')
-  const build = spawnNext(t, { name: 'the build', cwd, args: [nextIn(cwd), 'build'], env: { SOURCE } })
-  t.equal((await build.closed)[0], 0)
-  const args = [nextIn(cwd), 'start', '--hostname', '127.0.0.1', '--port', '0']
-  const env = { SOURCE, RINGHOLD_NODES: node, RINGHOLD_NEXT_NAME: 'shop' }
-  const start = (name: string) => startServer(t, { name, cwd, args, env })
-  const [first, second] = await Promise.all([start('process 1'), start('process 2')])
-  const { shows, becomes } = checksOf(t, () => [first, second])
-  await writeFile(SOURCE, 'b')
-  await shows('/page/built', 'a')
-  await first.request('/invalidate?tag=text')
-  await becomes('/page/built', 'b')
-  await writeFile(SOURCE, 'c')
-  await until(async () => (await first.request('/page/later')).cache === 'HIT', 'the page is stored', polling)
-  const { shown, cache } = await second.request('/page/later')
-  t.strictSame([shown, cache === 'MISS'], ['b', false])
-
-  await Promise.all([first.stop(), second.stop()])
-  const development = await startServer(t, { name: 'next dev', cwd, args: args.with(1, 'dev'), env })
-  t.equal((await development.request('/page/later')).shown, 'c', '`next dev` does not get the data of production')
 })
 
 test('a site stays current if builds are copied over each other, and `next dev` has its own caches', {

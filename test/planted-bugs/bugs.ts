@@ -990,9 +990,9 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'a request counts as a round trip',
     caughtBy: lostSends,
-    file: '#node/membership/contacts.js',
-    find: 'return this.#withoutEchoes.has(name);',
-    replace: 'return true;',
+    file: '#node/membership/membership.js',
+    find: 'if (isPromptEcho)',
+    replace: 'if (true)',
   },
   {
     name: 'a peer that was asked for an echo does not call again',

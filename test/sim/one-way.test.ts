@@ -45,17 +45,12 @@ test('a node stops within a probe timeout if its packets are lost, although requ
 
 test('a node whose outgoing connections are blocked never stops', async (t) => {
   for (const size of [3, 6, 12, 50]) {
-    for (const [firewall, isMixed] of sampledCases([
-      ['firewalls', false],
-      ['firewalls', true],
-      ['rejections', false],
-    ] as const)) {
+    for (const firewall of sampledCases(['firewalls', 'rejections'] as const)) {
       underSeeds(t, 5, (seed, say) => {
-        const isPrevious = (name: string) => isMixed && Number(name.slice(-4)) % 2 === 0
-        const { fleet, node, peers } = fleetOf(size, { seed, isPrevious })
+        const { fleet, node, peers } = fleetOf(size, { seed })
         block(fleet[firewall], [node], peers)
         fleet.run(blockedMs)
-        t.strictSame(node.happened('cut-off'), [], say(`${size} members, ${firewall}, mixed: ${isMixed}`))
+        t.strictSame(node.happened('cut-off'), [], say(`${size} members, ${firewall}`))
         t.equal(node.membership.detectorCounts.deaths, 0)
       })
     }
@@ -83,13 +78,6 @@ test('pauses of half a second stop no node, even if one is silent or its outgoin
       t.strictSame(observed.happened('cut-off'), [], say(fault))
     })
   }
-})
-
-test('a request from a peer of the previous version counts as heard', async (t) => {
-  const { fleet, node, peers } = fleetOf(3, { seed: 1, isPrevious: (name) => name !== 'node-0001' })
-  block(fleet.firewalls, [node], peers)
-  fleet.run(5_000)
-  t.strictSame([node.happened('cut-off'), node.happened('unreached')], [[], []])
 })
 
 test('no node of a healthy fleet stops or counts as unreached, and echoes at most double its requests', async (t) => {

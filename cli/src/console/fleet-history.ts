@@ -17,8 +17,6 @@ import { durationText, plural } from '../output/format.ts'
 export const eventsMax = 500
 /** A member's incarnations start again when it returns after it was forgotten, which takes a day. */
 const forgottenMs = 86_400_000
-/** Nodes of the previous version report no versions. Their reports within this time count as one invalidation. */
-const sameCutMs = 1_000
 
 /** The fields of a node's event that the history uses. Types that later versions add are ignored. */
 export type EventReport = { readonly id: string; readonly time: string; readonly node: string } & (
@@ -45,7 +43,7 @@ interface Cut {
   readonly type: 'cut'
   readonly cache: string
   readonly tags?: number
-  readonly versions?: readonly [number, number]
+  readonly versions: readonly [number, number]
 }
 
 type Burst = { readonly type: 'move' | 'evictions' } & (
@@ -229,8 +227,7 @@ function rankOf({ status }: MemberChange): number {
 function isSameCut(a: EventReport & Cut, b: EventReport & Cut): boolean {
   if (a.cache !== b.cache || (a.tags === undefined) !== (b.tags === undefined)) return false
   if (a.id.split('-')[0] === b.id.split('-')[0]) return false
-  if (a.versions && b.versions) return a.versions[0] <= b.versions[1] && b.versions[0] <= a.versions[1]
-  return Math.abs(Date.parse(a.time) - Date.parse(b.time)) <= sameCutMs
+  return a.versions[0] <= b.versions[1] && b.versions[0] <= a.versions[1]
 }
 
 function burstText(burst: EventReport & Burst): string {

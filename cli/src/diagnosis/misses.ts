@@ -1,5 +1,5 @@
 /** Explains a low hit ratio: adds up the nodes' recent misses by cache and cause, and says what would help. */
-import { checkCacheName, RingholdError } from '@ringhold/sdk/internal/protocol'
+import { checkCacheName } from '@ringhold/sdk/internal/protocol'
 import type { Finding } from '../doctor/finding.ts'
 import { fetchJson, type RequestOptions } from '../fleet/node-api.ts'
 import type { Seed, Survey } from '../fleet/survey.ts'
@@ -22,25 +22,23 @@ export interface NodeMisses {
   readonly windowMs: number
   readonly caches: readonly NodeCacheMisses[]
   readonly truncated: boolean
-  /** Nodes of the previous version do not send it. */
-  readonly restricted?: boolean
+  readonly restricted: boolean
 }
 
 interface NodeReply extends NodeMisses {
   /** The node's prefixes, if one cache was requested. */
-  readonly byPrefix?: NodeMissPrefixes | 'older-version'
+  readonly byPrefix?: NodeMissPrefixes
 }
 
 interface NodeCacheMisses {
   readonly name: string
   readonly entries: number
   readonly hits: number
-  /** Nodes of the previous version do not send it. */
-  readonly stale?: number
+  readonly stale: number
   readonly misses: ByCause
 }
 
-/** The reads of one cache. It has the prefixes if only this cache was requested, and a node could list them. */
+/** The reads of one cache. It has the prefixes if only this cache was requested. */
 export interface CacheMisses extends Partial<MissPrefixes> {
   readonly name: string
   readonly keys: number
@@ -74,8 +72,6 @@ export interface FleetMisses {
   /** Whether the access token may read only some of the requested caches. */
   readonly restricted: boolean
   readonly missing: readonly MissingNode[]
-  /** The nodes whose hits and misses are included, but that are too old to report stale reads and prefixes. */
-  readonly outdated: readonly string[]
 }
 
 /** The most caches in an answer, and in the notice of `doctor`. */
@@ -113,17 +109,8 @@ function fetchMisses(target: Target, options: RequestOptions, cache?: string): P
   return fetchJson(target, `/v1/misses${cache === undefined ? '' : `?cache=${encodeURIComponent(cache)}`}`, options)
 }
 
-async function fetchPrefixes(
-  target: Target,
-  options: RequestOptions,
-  cache: string,
-): Promise<NodeMissPrefixes | 'older-version'> {
-  try {
-    return await fetchJson(target, `/v1/misses/${encodeURIComponent(cache)}/prefixes`, options)
-  } catch (error) {
-    if (error instanceof RingholdError && error.code === 'RINGHOLD_ROUTE_NOT_FOUND') return 'older-version'
-    throw error
-  }
+function fetchPrefixes(target: Target, options: RequestOptions, cache: string): Promise<NodeMissPrefixes> {
+  return fetchJson(target, `/v1/misses/${encodeURIComponent(cache)}/prefixes`, options)
 }
 
 export function mergeMisses({ fleet, answers, missing }: FleetAnswers<NodeReply>): FleetMisses {
@@ -131,7 +118,7 @@ export function mergeMisses({ fleet, answers, missing }: FleetAnswers<NodeReply>
   for (const part of answers.flatMap(({ answer }) => answer.caches))
     byName.set(part.name, [...(byName.get(part.name) ?? []), part])
   const truncated = answers.some(({ answer }) => answer.truncated)
-  const samples = answers.flatMap(({ answer: { byPrefix } }) => (typeof byPrefix === 'object' ? byPrefix : []))
+  const samples = answers.flatMap(({ answer }) => answer.byPrefix ?? [])
   const caches = [...byName]
     .map(([name, parts]) =>
       explain(name, parts, missing.length === 0 && (!truncated || parts.length === answers.length)),
@@ -148,7 +135,6 @@ export function mergeMisses({ fleet, answers, missing }: FleetAnswers<NodeReply>
     truncated: truncated || caches.length > explainedCachesMax,
     restricted: answers.some(({ answer }) => answer.restricted),
     missing,
-    outdated: answers.filter(({ answer }) => isOutdated(answer)).map(({ node }) => node),
   }
 }
 
@@ -156,16 +142,12 @@ function needsPrefixAdvice({ advice }: CacheMisses): boolean {
   return advice !== undefined && advice !== emptyCacheAdvice
 }
 
-function isOutdated({ byPrefix, caches }: NodeReply): boolean {
-  return byPrefix === 'older-version' || caches.some(({ stale }) => stale === undefined)
-}
-
 /** Adds up the nodes' counts for one cache. Unless `isComplete`, the cache may have entries on other nodes. */
 function explain(name: string, parts: readonly NodeCacheMisses[], isComplete: boolean): CacheMisses {
   const sumOf = (countOf: (part: NodeCacheMisses) => number) => parts.reduce((sum, part) => sum + countOf(part), 0)
   const keys = sumOf(({ entries }) => entries)
   const hits = sumOf((part) => part.hits)
-  const stale = sumOf((part) => part.stale ?? 0)
+  const stale = sumOf((part) => part.stale)
   const causes = sumByCause(parts.map((part) => part.misses))
   const misses = missCountOf(causes)
   const reads = hits + misses
@@ -193,14 +175,10 @@ function adviceOf(cache: Omit<CacheMisses, 'advice'>, isComplete: boolean): stri
   return sentences.join(' ') || undefined
 }
 
-/** Returns one sentence for each way in which the stale reads and the prefixes are incomplete. */
-export function missDetailNotes({ outdated, caches }: FleetMisses): string[] {
-  const notes = outdated.map(
-    (node) => `The stale reads and the prefixes leave out ${node}, which runs an older version: upgrade it.`,
-  )
-  if (caches.some(({ isSampleSmall }) => isSampleSmall))
-    notes.push('So many caches have misses that the shares of the prefixes are rough, and small ones count as other.')
-  return notes
+/** Returns a sentence that says so if the shares of the prefixes are imprecise. */
+export function missDetailNotes({ caches }: FleetMisses): string[] {
+  if (!caches.some(({ isSampleSmall }) => isSampleSmall)) return []
+  return ['So many caches have misses that the shares of the prefixes are rough, and small ones count as other.']
 }
 
 export function evictionNoticesOf(replies: FleetAnswers<NodeMisses>): Finding[] {

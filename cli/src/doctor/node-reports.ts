@@ -14,9 +14,9 @@ export function nodeReports(stats: Stats): Finding[] {
 }
 
 function throttling(stats: Stats): Finding[] {
-  const nodes = nodesWhere(stats, ({ recentRefusals }) => recentRefusals?.hasThrottled)
+  const nodes = nodesWhere(stats, ({ recentRefusals }) => recentRefusals.hasThrottled)
   if (nodes.length === 0) return []
-  const names = distinctOf(stats, ({ recentRefusals }) => recentRefusals?.throttledAccessTokens)
+  const names = distinctOf(stats, ({ recentRefusals }) => recentRefusals.throttledAccessTokens)
   const subject =
     names.length > 1
       ? `the access tokens ${names.join(', ')} have reached their rate limits`
@@ -30,9 +30,9 @@ function throttling(stats: Stats): Finding[] {
 }
 
 function refusedCertificates(stats: Stats): Finding[] {
-  const nodes = nodesWhere(stats, ({ recentRefusals }) => recentRefusals?.certificates.length)
+  const nodes = nodesWhere(stats, ({ recentRefusals }) => recentRefusals.certificates.length)
   if (nodes.length === 0) return []
-  const reasons = distinctOf(stats, ({ recentRefusals }) => recentRefusals?.certificates)
+  const reasons = distinctOf(stats, ({ recentRefusals }) => recentRefusals.certificates)
   const text = `client certificates were refused by ${nodes.join(', ')} ${recently}: ${reasons.join(', ')}`
   const advice =
     'Those clients cannot connect. Each needs a certificate that has not expired and that comes from a CA in RINGHOLD_TLS_CA, with any intermediate CA in the same file.'

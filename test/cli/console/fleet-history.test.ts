@@ -128,16 +128,6 @@ test('an invalidation counts once, however the nodes have combined it, and keeps
   checkMerge(t, [late], ['1 Invalidated 3 tags in cache “c”.', '8 Cache “c” was cleared.'])
 })
 
-test('the invalidations of nodes of the previous version are merged by time', async (t) => {
-  const clear = { type: 'cut', cache: 'c' }
-  const logs = [
-    logOf('a', 'p', [1, clear], [5, clear]),
-    logOf('b', 'q', [1.5, clear]),
-    logOf('c', 'r', [9, member('c', 'joining')], [9, clear]),
-  ]
-  checkMerge(t, logs, ['1 Cache “c” was cleared.', '5 Cache “c” was cleared.'])
-})
-
 test('the end of an activity has its own time, and no more precision than was measured', async (t) => {
   const burst = (type, from, ms) => [
     [from, { type, state: 'begun' }],

@@ -169,11 +169,8 @@ test('a healthy cache gets no advice, and another is advised on what matters', a
     t.match(cache.advice, /^The keys .* Many hits are stale/)
 })
 
-test('the notes name the nodes of the previous version, and a small sample', async (t) => {
-  const current = [{ hits: 0, stale: 0, never: 500 }, nodeOf(500, { 'a:': 250 }, 499)]
-  const mixed = merged(current, [{ hits: 0, never: 500 }, 'older-version'])
-  t.match(mixed.caches, [{ misses: 1_000, prefixes: [{ prefix: 'a:', share: 0.5 }] }])
-  t.match(missDetailNotes(mixed), [/leave out n1, which runs an older version/, /shares of the prefixes are rough/])
-  t.strictSame(merged([{ hits: 1 }], [{ hits: 1, stale: 0 }]).outdated, ['n0'])
-  t.equal(merged([{ hits: 1 }, 'older-version']).caches[0].prefixes, undefined)
+test('a note says that the sample is small', async (t) => {
+  const notesOf = (...sampled) => missDetailNotes(merged([{ hits: 0, stale: 0, never: 500 }, nodeOf(...sampled)]))
+  t.match(notesOf(500, { 'a:': 250 }, 499), [/shares of the prefixes are rough/])
+  t.strictSame(notesOf(500, { 'a:': 500 }), [])
 })

@@ -23,7 +23,16 @@ export function surveyOf(members: readonly SurveyedMember[]): Survey {
 
 /** Returns the statistics of a node that has nothing to report, apart from the given fields. */
 export function statsWith({ gossip, copies, ...fields }: Record<string, unknown>): NodeStats {
-  const quiet = { release: '1.0.0', accounts: {}, cacheReads: {}, hotKeys: [], rejectedFiles: [], failedHandshakes: [] }
+  const recentRefusals = { hasThrottled: false, certificates: [] }
+  const quiet = {
+    recentRefusals,
+    release: '1.0.0',
+    accounts: {},
+    cacheReads: {},
+    hotKeys: [],
+    rejectedFiles: [],
+    failedHandshakes: [],
+  }
   return {
     ...quiet,
     placement: { machineBytes: 2 ** 40 },

@@ -17,7 +17,6 @@ const batch = (command: string) => `{"commands":[{"key":"k",${command}}]}`
 const oversized = (name: string) => `{"${name}":"${'x'.repeat(batchBytesMax + 100_000)}"}`
 const clear = 'DELETE keys?all=true'
 const fleet = { 'ringhold-fleet-id': 'ID' }
-const browser = { 'user-agent': 'node' }
 const operate = 'POST keys/new/operations'
 
 const rows: readonly Row[] = [
@@ -26,17 +25,9 @@ const rows: readonly Row[] = [
   ['GET keys?', fleet, '', 400, /\?limit=/],
   ['GET keys?limit=1', {}, '', 200],
   ['DELETE keys', {}, '', 400, /\?all=true/],
-  ['DELETE keys', fleet, '', 400, /\?all=true/],
-  ['DELETE keys?', { 'accept-encoding': 'identity' }, '', 400, /\?all=true/],
-  ['DELETE keys?', browser, '', 400, /\?all=true/],
-  ['DELETE keys', { ...fleet, ...browser }, '', 400, /\?all=true/],
+  ['DELETE keys?', fleet, '', 400, /\?all=true/],
   ['DELETE keys?all=false', {}, '', 400, /"all"/],
   ['DELETE keys?all=true&prefix=', {}, '', 400, /"prefix" is empty/],
-  // The SDK's clear, also behind a proxy that drops the "?" or names itself, and the console's.
-  ['DELETE keys?', fleet, '', 204],
-  ['DELETE keys', { ...fleet, 'accept-encoding': 'identity' }, '', 204],
-  ['DELETE keys?', { ...fleet, ...browser }, '', 204],
-  ['DELETE keys', { ...fleet, 'user-agent': 'ringhold-cli' }, '', 204],
   [clear, form, 'user:', 400, /\?prefix=/],
   [clear, chunked, "'{prefix:user:}'", 400, /"prefix"/],
   [clear, {}, '{"params":{"pattern":"user:*"}}', 400, /"pattern"/],

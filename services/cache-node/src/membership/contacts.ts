@@ -1,4 +1,4 @@
-/** What this node knows of each member at first hand: its last message, its version and its open connections. */
+/** What this node knows of each member at first hand: its last message and its open connections. */
 import type { Member } from '@ringhold/sdk/internal/membership'
 import type { MemberList } from './member-list.ts'
 import type { GossipEnvelope } from './messages/message.ts'
@@ -21,7 +21,6 @@ export class Contacts {
   readonly other: OtherTraffic
   readonly #memberList: MemberList
   readonly #heardAt = new Map<string, number>()
-  readonly #withoutEchoes = new Set<string>()
   /** The members that have refused a connection while one of their own was open, and have not replied since. */
   readonly #refusing = new Set<string>()
 
@@ -37,11 +36,8 @@ export class Contacts {
   }
 
   /** Records a message, after it has been merged into the member list. */
-  received({ from: { name }, version }: GossipEnvelope, now: number): void {
-    if (this.#memberList.get(name) === undefined) return
-    this.#heardAt.set(name, now)
-    if (version?.startsWith('0.12.')) this.#withoutEchoes.add(name)
-    else this.#withoutEchoes.delete(name)
+  received({ from: { name } }: GossipEnvelope, now: number): void {
+    if (this.#memberList.get(name) !== undefined) this.#heardAt.set(name, now)
   }
 
   replied(name: string): void {
@@ -51,11 +47,6 @@ export class Contacts {
   /** Returns whether a message of any protocol has arrived from a member after the given time. */
   hasMessageSince(name: string, since: number): boolean {
     return (this.#heardAt.get(name) ?? since) > since || this.other.hasContactSince(name, since)
-  }
-
-  /** Returns whether a member runs version 0.12, which neither sends echoes nor passes on notices of missed writes. */
-  lacksEchoes(name: string): boolean {
-    return this.#withoutEchoes.has(name)
   }
 
   /**
@@ -85,10 +76,6 @@ export class Contacts {
     const memberList = this.#memberList
     for (const name of this.#refusing) if (!memberList.live.has(name)) this.#refusing.delete(name)
     if (this.#heardAt.size <= memberList.names.length) return
-    for (const name of this.#heardAt.keys()) {
-      if (memberList.get(name) !== undefined) continue
-      this.#heardAt.delete(name)
-      this.#withoutEchoes.delete(name)
-    }
+    for (const name of this.#heardAt.keys()) if (memberList.get(name) === undefined) this.#heardAt.delete(name)
   }
 }

@@ -13,8 +13,7 @@
  *
  * A peer is heard only through a round trip, because a node whose packets are lost on their way out still gets
  * requests. A round trip is a reply or an echo (echoes.ts). The reply to a request that the peer may have held, such as
- * an indirect probe or a wait for a lease, does not count. A peer of version 0.12 sends no echoes, so any of its
- * messages counts.
+ * an indirect probe or a wait for a lease, does not count.
  *
  * A paused peer cannot be told from an outage, so its pause adds to the silence that had passed before it. A node that
  * has lately been delayed, or has had a late reply, is therefore wary: it makes a round trip at almost every tick.
@@ -144,11 +143,7 @@ export class CutOffDetector {
     const { memberList, contacts } = this.#core
     for (const name of memberList.live) {
       const peer = memberList.livePeer(name)
-      if (peer === undefined || !this.counts(peer)) continue
-      const isHeardSince = contacts.lacksEchoes(name)
-        ? contacts.other.hasContactSince
-        : contacts.other.hasRoundTripSince
-      if (isHeardSince(name, since)) return true
+      if (peer !== undefined && this.counts(peer) && contacts.other.hasRoundTripSince(name, since)) return true
     }
     return false
   }

@@ -75,9 +75,9 @@ export class Echoes {
 
   /** Returns the field with which the reply to a request asks for an echo, if this node wants one from that peer. */
   ask({ from, echo }: Gossip): Pick<Gossip, 'echoInMs'> | undefined {
-    const { awake, settings, contacts, memberList, self } = this.#core
+    const { awake, settings, memberList, self } = this.#core
     if (self.status === 'joining' || self.status === 'left') return undefined
-    if (contacts.lacksEchoes(from.name) || memberList.livePeer(from.name) === undefined) return undefined
+    if (memberList.livePeer(from.name) === undefined) return undefined
     const limitMs = cutOffAfterMs(settings)
     const marginMs = shares.margin * limitMs
     const isBlocked = awake - this.#repliedAt >= shares.blocked * limitMs

@@ -34,10 +34,10 @@ export class MissedWriteNotices {
     this.#notify(replica, this.#core.self.name)
   }
 
-  /** Returns the field with which the reply to a peer asks it to pass notices on, if any are waiting. */
-  takeFor(peer: string): Pick<Gossip, 'missingWrites'> | undefined {
+  /** Returns the field with which a reply asks its receiver to pass notices on, if any are waiting. */
+  take(): Pick<Gossip, 'missingWrites'> | undefined {
     const { contacts, memberList } = this.#core
-    if (this.#relaysLeft.size === 0 || contacts.lacksEchoes(peer)) return undefined
+    if (this.#relaysLeft.size === 0) return undefined
     const missingWrites: string[] = []
     for (const [replica, left] of [...this.#relaysLeft]) {
       if (missingWrites.length === missingWritesMax) break

@@ -80,7 +80,6 @@ export class UnreachedDetector {
 
   replied(from: Member): void {
     if (this.isOutside(from)) this.#repliedAt = this.#core.now
-    if (this.#core.contacts.lacksEchoes(from.name)) this.requested(from)
   }
 
   /** Contacts the fixed witness again if this node has closed a connection to it. */

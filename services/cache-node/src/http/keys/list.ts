@@ -1,7 +1,7 @@
 /** Routes that list, count, clear or invalidate the keys of whole caches. Single-key routes are in routes.ts. */
 import type { IncomingMessage } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { batchBytesMax, checkCacheName, headerNames, parseTags, RingholdError } from '@ringhold/sdk/internal/protocol'
+import { batchBytesMax, checkCacheName, parseTags, RingholdError } from '@ringhold/sdk/internal/protocol'
 import * as Type from 'typebox'
 import type { Authorizer } from '../../auth/authorizer.ts'
 import { completeListing } from '../../auth/listable-caches.ts'
@@ -161,8 +161,7 @@ export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app,
       })
     }
     const scans = enter(raw, { type: 'clear', ...params })
-    if (prefix === undefined && all === undefined && !isOwnClient(raw))
-      throw emptyKeyError('To clear the cache, add ?all=true.')
+    if (prefix === undefined && all === undefined) throw emptyKeyError('To clear the cache, add ?all=true.')
     await scans.clear({ ...params, ...(prefix !== undefined && { prefix }) }, raw.socket)
     return reply.code(204).send()
   })
@@ -182,16 +181,6 @@ export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app,
 function emptyKeyError(cure: string): RingholdError {
   const detail = 'the request has no key and no query parameter'
   return new RingholdError('RINGHOLD_BAD_KEY', { detail, advice: `Check that the key is not empty. ${cure}` })
-}
-
-/**
- * Returns whether a request comes from the SDK or the CLI of 0.12.0, which clear without `all=true`. Other clients name
- * their fleet too, so it takes a second mark. A proxy may change one.
- */
-function isOwnClient({ url, headers }: IncomingMessage): boolean {
-  const agent = headers['user-agent']
-  const hasOwnHeaders = agent === undefined ? headers['accept-encoding'] === 'identity' : agent === 'ringhold-cli'
-  return headerNames.fleetId in headers && (hasOwnHeaders || url?.endsWith('?') === true)
 }
 
 function numberOf(digits: string | undefined): number | undefined {
