@@ -97,6 +97,7 @@ const assemblers = new Set([
   ...['executor', 'engine', 'engine-parts', 'request-dispatcher', 'data-parts', 'shared-parts'].map(
     (name) => `services/cache-node/src/replication/${name}.ts`,
   ),
+  ...['membership', 'detector', 'ring-of-view'].map((name) => `services/cache-node/src/membership/${name}.ts`),
 ])
 
 function layerOf(file: string): string {

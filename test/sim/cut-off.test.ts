@@ -116,7 +116,8 @@ test('a member that refuses connections counts as crashed, unless another node r
 
 test('a probe through a third node tells its target which member cannot reach it', async (t) => {
   const fleet = fleetOf('abc', 1)
-  const reports = () => fleet.process('node-2').recordedEffects.filter(({ effect }) => effect.type === 'unreached-by')
+  const reports = () =>
+    fleet.process('node-2').recordedEffects.filter(({ effect }) => effect.type === 'missed-writes-notice')
   t.strictSame(reports(), [], 'the link tests of a join report nothing')
   fleet.cut(['node-1'], ['node-2'])
   probe(fleet.process('node-1'), fleet.process('node-2'))
@@ -128,7 +129,8 @@ test("a probe after a client's report tells its target nothing, and does not hid
   for (const isCutBefore of [false, true]) {
     const fleet = fleetOf('abc', 1)
     const prober = fleet.process('node-1')
-    const reports = () => fleet.process('node-2').recordedEffects.filter(({ effect }) => effect.type === 'unreached-by')
+    const reports = () =>
+      fleet.process('node-2').recordedEffects.filter(({ effect }) => effect.type === 'missed-writes-notice')
     if (isCutBefore) fleet.cut(['node-1'], ['node-2'])
     prober.perform(prober.membership.probeSilent('node-2', prober.clock.now(), true))
     // After a cut, the first probe is still running when the second one begins.

@@ -1,6 +1,7 @@
 /** Tests faults of one direction: which of them stop a node, allow a takeover, or end a replica's hedged reads. */
-import { delayedEchoesMax } from '#node/membership/echoes.js'
+
 import { type Gossip, missingWritesMax } from '#node/membership/messages/message.js'
+import { delayedEchoesMax } from '#node/membership/reachability/echoes.js'
 import { soughtMembersMax } from '#node/membership/reconnector.js'
 import { defaultSettings } from '#node/membership/settings.js'
 import { test } from '#tap'
@@ -80,13 +81,13 @@ test('pauses of half a second stop no node, even if one is silent or its outgoin
   }
 })
 
-test('no node of a healthy fleet stops or counts as unreached, and echoes at most double its requests', async (t) => {
+test('no node of a healthy fleet stops or reports inbound silence, and echoes at most double its requests', async (t) => {
   for (const size of [2, 3, 4, 12]) {
     const { fleet, node } = fleetOf(size, { seed: size })
     const requests = fleet.record(node, 20_000)
     const regular = requests.filter((each) => each.type === 'gossip' && !each.echo && each.echoInMs === undefined)
     t.ok(requests.length <= 2 * regular.length, `${size} members: ${regular.length} of ${requests.length} are regular`)
-    t.strictSame([having(fleet, 'cut-off'), having(fleet, 'unreached')], [[], []])
+    t.strictSame([having(fleet, 'cut-off'), having(fleet, 'inbound-silence')], [[], []])
   }
 })
 
@@ -108,7 +109,7 @@ test('a node whose port is blocked is not found unresponsive, and stops answerin
       for (const round of [1, 2]) {
         for (const peer of peers) peer.perform(peer.membership.probeSilent(node.name, peer.clock.now()))
         fleet.run(950)
-        t.strictSame(having(fleet, 'unreached'), [node.name], say(`${size} members, round ${round}`))
+        t.strictSame(having(fleet, 'inbound-silence'), [node.name], say(`${size} members, round ${round}`))
         fleet.run(300)
       }
       t.strictSame([having(fleet, 'unresponsive'), having(fleet, 'cut-off')], [[], []], say(`${size} members`))
@@ -331,7 +332,7 @@ test('every replica learns of missed writes within a second, although no connect
       node.perform(node.membership.missesWrites(name, node.clock.now()))
     }
     fleet.run(1_000)
-    t.equal(having(fleet, 'unreached-by').length, peers.length, say('all are told'))
+    t.equal(having(fleet, 'missed-writes-notice').length, peers.length, say('all are told'))
   })
 })
 

@@ -24,7 +24,7 @@ import { entriesOf, Handover, type HandoverEnd, type LeaveSettings } from './rep
 export type EffectOnReplication = Extract<
   MembershipEffect,
   | { type: 'view' | 'found-fleet' | 'woke' | 'drop-entries' | 'sought-dead' }
-  | { type: 'cut-off' | 'unresponsive' | 'crashed' | 'unreached' | 'unreached-by' }
+  | { type: 'cut-off' | 'unresponsive' | 'crashed' | 'inbound-silence' | 'missed-writes-notice' }
 >
 
 export type EffectOnMembership =
@@ -120,14 +120,14 @@ export class NodeCore {
     return this.rings.ring.members.some(({ name }) => name === this.#name) && this.engine.status.tokens.claiming === 0
   }
 
-  /** Whether the node answers commands without delay. While it is being filled or unreached, it forwards them. */
+  /** Whether the node answers commands without delay. While it is being filled or unreachable, it forwards them. */
   get isServing(): boolean {
-    return this.engine.hasFollowed || this.hasClaimed || this.#membership?.isReadyUnreached === true
+    return this.engine.hasFollowed || this.hasClaimed || this.#membership?.isReadyOffRing === true
   }
 
   /** Whether the node has stopped waiting for its first copies, so that another node may restart. */
   get isReplicated(): boolean {
-    return (this.hasClaimed && this.engine.hasFirstCopies) || this.#membership?.isReadyUnreached === true
+    return (this.hasClaimed && this.engine.hasFirstCopies) || this.#membership?.isReadyOffRing === true
   }
 
   /** Returns whether the node may execute commands at the given time, or else why not. */
@@ -166,10 +166,10 @@ export class NodeCore {
         return engine.cutOff(moment)
       case 'crashed':
         return engine.crashed(effect.member, effect.since, moment)
-      case 'unreached-by':
-        return engine.unreachedBy(effect.member, moment)
-      case 'unreached':
-        return engine.unreached(moment)
+      case 'missed-writes-notice':
+        return engine.missedWritesNotice(effect.member, moment)
+      case 'inbound-silence':
+        return engine.inboundSilence(moment)
       case 'sought-dead':
         return engine.soughtDead(moment)
       case 'drop-entries':

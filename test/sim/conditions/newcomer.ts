@@ -53,14 +53,14 @@ export function brokenNewcomer(run: ConditionsRun, fault = run.pick(newcomerFaul
   const newcomer = fleet.start('new', { advertises, seeds: healthy.slice(0, run.pick([1, 3])).map(({ url }) => url) })
 
   fleet.run(29_000)
-  run.require(!newcomer.membership.isReadyUnreached, 'the newcomer is unready for 30 s')
+  run.require(!newcomer.membership.isReadyOffRing, 'the newcomer is unready for 30 s')
   fleet.run(fleet.draw([2_000, 10_000]))
   run.require(ringChanges() === 0 && !isAlive(newcomer), 'the newcomer stays off the ring')
   run.require(
     healthy.every((peer) => peer.status('new') === 'left'),
     'no claim has to wait for the newcomer',
   )
-  run.require(newcomer.membership.isReadyUnreached !== staysUnready, 'only an unreached newcomer reports ready')
+  run.require(newcomer.membership.isReadyOffRing !== staysUnready, 'only an unreachable newcomer reports ready')
   for (const { name, membership } of [newcomer, fleet.process('node-1')]) {
     const isNamed = membership.brokenLinks.some((link) => link.waiting === 'new' && link.reason === reason)
     run.require(isNamed, `${name} names the cause`)

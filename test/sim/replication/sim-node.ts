@@ -591,7 +591,7 @@ export class SimNode implements Server {
       case 'missed':
       case 'fleet-ids':
       case 'joined':
-      case 'ready-unreached':
+      case 'ready-off-ring':
       case 'declared-dead':
       case 'log':
         return

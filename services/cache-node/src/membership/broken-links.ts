@@ -86,13 +86,13 @@ export class BrokenLinks {
     if (this.#reported.delete(name)) this.#chooseReadyTurn()
   }
 
-  /** Chooses the unreached node that may report ready. All members prefer one that is ready, then the first name. */
+  /** Chooses the unreachable node that may report ready. All members prefer one that is ready, then the first name. */
   #chooseReadyTurn(): void {
-    const unreached = [...this.#reported].filter(
+    const unreachable = [...this.#reported].filter(
       ([name, { link }]) => link.to === name || link.readyOffRingMs !== undefined,
     )
-    const ready = unreached.filter(([, { mayBeReady }]) => mayBeReady)
-    this.#core.readyTurn = (ready.length > 0 ? ready : unreached).map(([name]) => name).sort()[0]
+    const ready = unreachable.filter(([, { mayBeReady }]) => mayBeReady)
+    this.#core.readyTurn = (ready.length > 0 ? ready : unreachable).map(([name]) => name).sort()[0]
   }
 
   #test(peer: Member, tested: TestedLink): void {

@@ -13,10 +13,9 @@ import type { MembershipCore } from './core.ts'
 import { type ExchangeOutcome, type ProbeFailure, probeFailureOf } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
 import type { Probe } from './messages/message.ts'
-import { sample } from './peer-order.ts'
 import { ProbeRound, type ProbeStep } from './probe.ts'
+import { roundWitnessesOf } from './reachability/witnesses.ts'
 import { Suspicion, suspicionMs } from './suspicion.ts'
-import { fixedWitnessOf } from './unreached.ts'
 
 /** How many heartbeats are checked for staleness per tick. Larger fleets are checked round-robin over several ticks. */
 const heartbeatsPerTick = 32
@@ -245,27 +244,19 @@ export class Detector {
   }
 
   #probeIndirectly(round: ProbeRound, member: Member): void {
-    const { memberList, settings, random } = this.#core
-    const { name } = member
+    const { memberList } = this.#core
+    const { hasRefusal } = round
     const accept = (relay: string): boolean =>
-      relay !== name && memberList.livePeer(relay)?.status === 'alive' && !this.#probeRounds.has(relay)
-    const relays = sample([...memberList.live], settings.indirectProbeCount, { random, accept })
-    // The fixed witness may be the only one that has a connection from a member whose port is rejected. This node
-    // therefore asks the witness even while it probes or suspects that witness, which may only have been slow.
-    const fixed = round.hasRefusal ? fixedWitnessOf(this.#core, member)?.name : undefined
-    if (fixed !== undefined && memberList.livePeer(fixed) && !relays.includes(fixed)) relays.push(fixed)
-    for (const relay of relays) {
-      const message: Probe = { ...this.#builder.probe(member), ...(round.hasRefusal && { afterRefusal: true }) }
-      const to = memberList.livePeer(relay)?.urls.peer
-      const expectsReply = accept(relay)
+      relay !== member.name && memberList.livePeer(relay)?.status === 'alive' && !this.#probeRounds.has(relay)
+    for (const { name, urls } of roundWitnessesOf(this.#core, member, { hasRefusal, accept })) {
+      const message: Probe = { ...this.#builder.probe(member), ...(hasRefusal && { afterRefusal: true }) }
+      const expectsReply = accept(name)
       let isCounted = false
-      const sent =
-        to !== undefined &&
-        this.#core.send(to, message, (outcome) => {
-          if (isCounted) return
-          isCounted = true
-          this.#runStep(round, round.indirectResult(this.#indirectProbeFailure(outcome, round, expectsReply)))
-        })
+      const sent = this.#core.send(urls.peer, message, (outcome) => {
+        if (isCounted) return
+        isCounted = true
+        this.#runStep(round, round.indirectResult(this.#indirectProbeFailure(outcome, round, expectsReply)))
+      })
       if (sent) round.expectIndirect(1)
     }
   }

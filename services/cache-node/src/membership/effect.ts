@@ -28,7 +28,7 @@ export type MembershipEffect =
   /** This node has joined the fleet, and its status is now alive. */
   | { readonly type: 'joined' }
   /** This node stays off the ring because peers cannot reach it, and now reports ready all the same. */
-  | { readonly type: 'ready-unreached' }
+  | { readonly type: 'ready-off-ring' }
   /**
    * A member answered neither the direct nor the indirect probes that were sent at the time `since`. This does not
    * change the member's status.
@@ -37,9 +37,9 @@ export type MembershipEffect =
   /** A member has refused a connection at the time `since`, and no other node has reached it. Its status is unchanged. */
   | { readonly type: 'crashed'; readonly member: string; readonly since: number }
   /** A member gets no reply from this node, so this node may be missing its writes. */
-  | { readonly type: 'unreached-by'; readonly member: string }
+  | { readonly type: 'missed-writes-notice'; readonly member: string }
   /** No request from another machine has arrived for so long that this node may be missing any peer's writes. */
-  | { readonly type: 'unreached' }
+  | { readonly type: 'inbound-silence' }
   /** The dead members that `seekDead()` has contacted have all answered or refused. */
   | { readonly type: 'sought-dead' }
   /** This node has heard no peer for so long that its replicas may take over its ring tokens. See cut-off.ts. */

@@ -87,7 +87,7 @@ export class Lifecycle {
   #hasEntered = false
   /** Whether the links have passed their tests. A node that entered without a peer has yet to test them. */
   #isVerified = false
-  #isReadyUnreached = false
+  #isReadyOffRing = false
   #goneUpTo = 0
 
   constructor(core: LifecycleContext, startedAtWallMs: number) {
@@ -110,8 +110,8 @@ export class Lifecycle {
   }
 
   /** Whether the node reports ready although it was not reached. It stays true, so that the name stays published. */
-  get isReadyUnreached(): boolean {
-    return this.#isReadyUnreached
+  get isReadyOffRing(): boolean {
+    return this.#isReadyOffRing
   }
 
   /** The record that messages carry while the current one is held back. Its incarnation is lower. */
@@ -128,7 +128,7 @@ export class Lifecycle {
   get keptOutBy(): BrokenLink | undefined {
     if (this.#state.phase !== 'withdrawn') return undefined
     const { link, since } = this.#state
-    return this.#isReadyUnreached ? { ...link, readyOffRingMs: Math.max(0, Math.floor(this.#core.now - since)) } : link
+    return this.#isReadyOffRing ? { ...link, readyOffRingMs: Math.max(0, Math.floor(this.#core.now - since)) } : link
   }
 
   /** Set while this node is a founder. An older founder has the smaller ID. */
@@ -237,11 +237,11 @@ export class Lifecycle {
   }
 
   /** Reports ready. At most `countedMs` of the wait so far count as time off the ring. */
-  reportReadyUnreached(countedMs: number): void {
-    assert(this.#state.phase === 'withdrawn', 'only a node that has withdrawn is unreached')
+  reportReadyOffRing(countedMs: number): void {
+    assert(this.#state.phase === 'withdrawn', 'only a node that has withdrawn is ready off the ring')
     this.#state.since = Math.max(this.#state.since, this.#core.now - countedMs)
-    this.#isReadyUnreached = true
-    this.#core.effects.push({ type: 'ready-unreached' })
+    this.#isReadyOffRing = true
+    this.#core.effects.push({ type: 'ready-off-ring' })
   }
 
   leave(phase: 'leaving' | 'left'): void {

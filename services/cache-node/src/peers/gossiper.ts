@@ -166,7 +166,7 @@ export class Gossiper {
       case 'declared-dead':
         return void logger.warn({ apartMs: effect.outageMs }, effect.why)
       case 'joined':
-      case 'ready-unreached':
+      case 'ready-off-ring':
         return void this.#resolveJoin()
       case 'stop':
         return void this.#stop(effect.error)

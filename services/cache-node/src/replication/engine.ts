@@ -293,16 +293,16 @@ export class ReplicationEngine {
   }
 
   /** Handles the report that a member gets no reply from this node. */
-  unreachedBy(member: string, moment: Moment): ReplicationEffect[] {
+  missedWritesNotice(member: string, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
-    this.#parts.peers.unreachedBy(member)
+    this.#parts.peers.inboundFailed(member)
     return this.#end()
   }
 
   /** Handles the report that no peer's requests reach this node. */
-  unreached(moment: Moment): ReplicationEffect[] {
+  inboundSilence(moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
-    this.#roles.unreached()
+    this.#roles.inboundSilence()
     return this.#end()
   }
 
@@ -330,7 +330,7 @@ export class ReplicationEngine {
         outcome.envelope.from,
         outcome.type === 'reply' && mayBeHeld(outcome.reply) ? 'held reply' : 'reply',
       )
-      if (outcome.envelope.missesWrites) peers.unreachedBy(outcome.envelope.from)
+      if (outcome.envelope.missesWrites) peers.inboundFailed(outcome.envelope.from)
       if (outcome.envelope.isBusy) background.notePeerBusy()
       hints.replay(outcome.envelope.from)
     }

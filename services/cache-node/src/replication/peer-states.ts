@@ -17,6 +17,7 @@
  * `RestartWatcher` treat every new incarnation as a restart.
  */
 import { isGone, type View } from '@ringhold/sdk/internal/membership'
+import { isInOtherZone } from '../membership/reachability/zones.ts'
 import type { ReplicationContext } from './context.ts'
 
 export type PeerState = 'responding' | 'silent' | 'unresponsive'
@@ -61,7 +62,7 @@ const never = Number.NEGATIVE_INFINITY
  *      claimedAt              claimSent               viewChanged, wasAway               cannotReachSinceReturn
  *
  *      Do the peer's requests reach this node?
- *      cannotBeReachedUntil   unreachedBy             a request, after `withdrawalMs`    cannotBeReachedBy
+ *      cannotBeReachedUntil   inboundFailed           a request, after `withdrawalMs`    cannotBeReachedBy
  */
 export class Peer {
   readonly missed = new MissedWrites()
@@ -122,7 +123,7 @@ export class PeerStates {
    */
   get isIsolated(): boolean {
     const { view, self, now, settings, incarnation } = this.#context
-    const isOutside = (name: string): boolean => view.get(name)?.zone !== view.get(self)?.zone
+    const isOutside = (name: string): boolean => isInOtherZone(view.get(self), view.get(name))
     const mayReturn = ([name, { since, ownIncarnation }]: [string, Death]): boolean =>
       isOutside(name) && now - since < settings.tombstoneGraceMs && incarnation <= ownIncarnation + 1
     const { live } = this
@@ -237,7 +238,7 @@ export class PeerStates {
   }
 
   /** Records that a member's requests do not reach this node. */
-  unreachedBy(member: string): void {
+  inboundFailed(member: string): void {
     if (this.#context.view.has(member)) this.get(member).cannotBeReachedUntil = Number.POSITIVE_INFINITY
   }
 

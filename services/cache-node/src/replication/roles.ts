@@ -94,13 +94,13 @@ export class Roles {
     if (this.#parts.peers.refusalConfirmed(member, since)) this.#resumesAll = true
   }
 
-  unreached(): void {
+  inboundSilence(): void {
     const { peers } = this.#parts
-    for (const member of peers.live) peers.unreachedBy(member)
+    for (const member of peers.live) peers.inboundFailed(member)
   }
 
   cutOff(): void {
-    this.unreached()
+    this.inboundSilence()
     this.woke()
   }
 

@@ -48,7 +48,7 @@ test('a replica that has missed a write declines until it has caught up', async 
 
 test('a replica that its coordinator cannot reach declines until the withdrawal of its permit can have arrived', async (t) => {
   const { net, a, b, key } = fleet()
-  b.perform(b.engine.unreachedBy('a', b.moment))
+  b.perform(b.engine.missedWritesNotice('a', b.moment))
   b.get(key)
   net.run(2_000)
   t.equal(hedge(net, b, key), 'held', 'a reply of the coordinator does not show that its requests arrive')

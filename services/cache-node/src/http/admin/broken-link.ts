@@ -6,7 +6,7 @@ export const BrokenLinkList = Type.Array(
   Type.Object({
     from: Type.String({ description: 'The node whose requests fail.' }),
     to: Type.String({ description: 'The node that they do not reach.' }),
-    url: Type.String({ description: 'The peer URL that the unreached node advertises.' }),
+    url: Type.String({ description: 'The peer URL that the unreachable node advertises.' }),
     reason: Type.Enum([...linkFailures]),
     waiting: Type.Optional(Type.String({ description: 'The node that stays off the ring because of this link.' })),
     readyOffRingMs: Type.Optional(

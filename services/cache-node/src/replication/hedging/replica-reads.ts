@@ -5,7 +5,7 @@
  * The withdrawal of a permit may be waiting in a socket when a read arrives through another one. The replica therefore
  * handles the requests that it has already received before it answers, and answers nothing for a while after a stall.
  * A withdrawal cannot cross a broken link, so the replica also declines if it learns of such a link in another way
- * (../../membership/missed-writes.ts).
+ * (../../membership/reachability/missed-writes.ts).
  */
 
 import { ReadTarget } from '../../store/store.ts'

@@ -4,10 +4,9 @@
  *
  * A silent member is either paused or cut off, and notices both (see cut-off.ts), if two conditions hold:
  *
- * - A witness finds it silent too. Otherwise one link may be broken, or this node may be the one that is cut off. If the
- *   fleet has several zones, the witness must be outside this node's zone, which may be one machine. No witness may get
- *   a message from the member meanwhile, because a member whose port is blocked keeps serving. Such a member keeps
- *   contacting its fixed witness (unreached.ts), which is therefore always asked.
+ * - An outside witness (zones.ts) finds it silent too. Otherwise one link may be broken, or this node may be the one that
+ *   is cut off. No witness may get a message from the member meanwhile, because a member whose port is blocked keeps
+ *   serving. Such a member keeps contacting its fixed witness (witnesses.ts).
  * - The silence lasts for `cutOffAfterMs`. One probe does not show that, because TCP retransmits it with a growing
  *   backoff, so a second one follows after that time.
  *
@@ -19,13 +18,13 @@
  * place on the ring. The failure detector (detector.ts) runs independently.
  */
 import type { Member } from '@ringhold/sdk/internal/membership'
-import type { MembershipCore } from './core.ts'
-import { peersAcrossZones, zonesOf } from './cut-off.ts'
-import { type ExchangeOutcome, probeFailureOf } from './exchanges.ts'
-import type { MessageBuilder } from './message-builder.ts'
-import type { PeerMessage, Probe, ProbeOutcome } from './messages/message.ts'
-import { cutOffAfterMs } from './settings.ts'
-import { fixedWitnessOf } from './unreached.ts'
+import type { MembershipCore } from '../core.ts'
+import { type ExchangeOutcome, probeFailureOf } from '../exchanges.ts'
+import type { MessageBuilder } from '../message-builder.ts'
+import type { PeerMessage, Probe, ProbeOutcome } from '../messages/message.ts'
+import { cutOffAfterMs } from '../settings.ts'
+import { quickWitnessesOf } from './witnesses.ts'
+import type { Zones } from './zones.ts'
 
 interface QuickProbe {
   readonly name: string
@@ -42,13 +41,15 @@ interface QuickProbe {
 export class QuickProbes {
   readonly #core: MembershipCore
   readonly #builder: MessageBuilder
+  readonly #zones: Zones
   readonly #running = new Map<string, QuickProbe>()
   /** The members whose refusal of a connection is being checked. */
   readonly #refusing = new Set<string>()
 
-  constructor(core: MembershipCore, builder: MessageBuilder) {
+  constructor(core: MembershipCore, builder: MessageBuilder, zones: Zones) {
     this.#core = core
     this.#builder = builder
+    this.#zones = zones
   }
 
   /**
@@ -57,13 +58,12 @@ export class QuickProbes {
    * witnesses are asked again, so that they tell the member of the broken link.
    */
   begin(name: string, isReported: boolean): void {
-    const core = this.#core
-    const { memberList, settings, health, now, awake, self } = core
+    const { memberList, settings, health, now, awake } = this.#core
     const member = memberList.livePeer(name)
     const running = this.#running.get(name)
     if (member && running?.isReported && !isReported) {
       running.isReported = false
-      this.#askWitnesses(member, this.#witnessesOf(member), () => {})
+      this.#askWitnesses(member, () => {})
     }
     if (!member || health.multiplier > 1 || running || this.#running.size >= settings.probeRoundsMax) return
     const repeatAt = awake + cutOffAfterMs(settings)
@@ -71,13 +71,13 @@ export class QuickProbes {
     const onDirect = (outcome: ExchangeOutcome): void => this.#count(probe, directResultOf(outcome) !== 'silent')
     if (!this.#send(member, this.#builder.gossip(name), onDirect)) return
     this.#running.set(name, probe)
-    const hasZones = zonesOf(core).size > 1
-    const onWitness = (found: ProbeOutcome, { zone }: Member): void => {
-      probe.hasWitness ||= found === 'silent' && !(hasZones && zone === self.zone)
+    const zoneCount = this.#zones.count
+    const onWitness = (found: ProbeOutcome, witness: Member): void => {
+      probe.hasWitness ||= found === 'silent' && this.#zones.isOutside(witness, zoneCount)
       // A refusal means a crash rather than a stall, and the main failure detector handles crashes at once.
       this.#count(probe, found === 'reply' || found === 'refused')
     }
-    probe.pending += this.#askWitnesses(member, this.#witnessesOf(member), onWitness, isReported ? { isReported } : {})
+    probe.pending += this.#askWitnesses(member, onWitness, isReported ? { isReported } : {})
   }
 
   /** Reports a member that has refused a connection as crashed, unless it seems to be running. */
@@ -90,7 +90,7 @@ export class QuickProbes {
       isReached ||= found === 'reply'
       if (--pending === 0) end()
     }
-    let pending = this.#askWitnesses(member, this.#witnessesOf(member), onWitness, { afterRefusal: true })
+    let pending = this.#askWitnesses(member, onWitness, { afterRefusal: true })
     const end = (): void => {
       this.#refusing.delete(name)
       if (!isReached) effects.push({ type: 'crashed', member: name, since })
@@ -122,25 +122,16 @@ export class QuickProbes {
     }
   }
 
-  #witnessesOf(member: Member): Member[] {
-    const core = this.#core
-    const witnesses = peersAcrossZones(core, core.settings.indirectProbeCount, member.name)
-    const fixed = fixedWitnessOf(core, member)
-    if (fixed && fixed.name !== core.self.name && !witnesses.includes(fixed)) witnesses.push(fixed)
-    return witnesses
-  }
-
-  /** Asks nodes to probe a member, and returns how many were asked. `done` is called once for each of those. */
+  /** Asks witnesses to probe a member, and returns how many were asked. `done` is called once for each of those. */
   #askWitnesses(
     member: Member,
-    witnesses: readonly Member[],
     done: (found: ProbeOutcome, witness: Member) => void,
     fields: Pick<Probe, 'isReported' | 'afterRefusal'> = {},
   ): number {
     const request = () => ({ ...this.#builder.probe(member), ...fields })
     const ask = (witness: Member): boolean =>
       this.#send(witness, request(), (outcome) => done(indirectResultOf(outcome), witness))
-    return witnesses.filter(ask).length
+    return quickWitnessesOf(this.#core, member).filter(ask).length
   }
 
   /** Sends a request, and passes on its first outcome. A reply after the timeout is a second one. */

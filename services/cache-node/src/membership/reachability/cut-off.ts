@@ -3,13 +3,7 @@
  * coordinator must have stopped serving. The replica's half is in quick-probes.ts.
  *
  * Peers cannot tell a node without network from a paused one, so such a node must notice the outage itself. It counts
- * as cut off when no peer has been heard for `cutOffAfterMs`:
- *
- *      fleet                                   which peers count
- *      three or more zones                     those outside the node's zone, because a zone may be one machine
- *      two nodes, or two zones of which the    the node is never cut off, because no replica can find a witness of its
- *      node has one to itself                  silence. Otherwise the fault of one side would stop the other one too.
- *      any other                               all
+ * as cut off when none of the peers that count (zones.ts) has been heard for `cutOffAfterMs`.
  *
  * A peer is heard only through a round trip, because a node whose packets are lost on their way out still gets
  * requests. A round trip is a reply or an echo (echoes.ts). The reply to a request that the peer may have held, such as
@@ -19,9 +13,10 @@
  * has lately been delayed, or has had a late reply, is therefore wary: it makes a round trip at almost every tick.
  */
 import type { Member } from '@ringhold/sdk/internal/membership'
-import type { MembershipCore } from './core.ts'
-import { shuffle } from './peer-order.ts'
-import { cutOffAfterMs } from './settings.ts'
+import type { MembershipCore } from '../core.ts'
+import { cutOffAfterMs } from '../settings.ts'
+import { peersAcrossZones } from './witnesses.ts'
+import type { RoundTripPeers, Zones } from './zones.ts'
 
 /** After this share of `cutOffAfterMs`, the node contacts a few peers, because gossip may have chosen none that count. */
 export const contactShare = 5 / 8
@@ -34,9 +29,12 @@ const lateShare = 1 / 4
 /** How long a node stays wary after a delay. */
 const waryMs = 5_000
 
-export interface CutOffEvents {
+/** The parts of the gossip rounds that these rules use. */
+export interface GossipRequests {
   /** Gossips with a member, unless a request to it is in flight. Returns whether it has. */
-  readonly contact: (member: string) => boolean
+  contactIfIdle(member: string): boolean
+  /** Returns whether a gossip request to a member is in flight. */
+  isBusy(member: string): boolean
 }
 
 /** A moment on both clocks of `MembershipCore`. */
@@ -47,8 +45,9 @@ interface Moment {
 
 export class CutOffDetector {
   readonly #core: MembershipCore
-  readonly #events: CutOffEvents
-  #counted: 'none' | 'all' | 'other-zones' = 'none'
+  readonly #zones: Zones
+  readonly #gossip: GossipRequests
+  #counted: RoundTripPeers = 'none'
   #isOutdated = true
   /** When a peer that counts was last heard. It is undefined from the report of a silence until that silence ends. */
   #heard: Moment | undefined
@@ -57,9 +56,10 @@ export class CutOffDetector {
   /** The awake time until which the node is wary. */
   #waryUntil = 0
 
-  constructor(core: MembershipCore, events: CutOffEvents) {
+  constructor(core: MembershipCore, zones: Zones, gossip: GossipRequests) {
     this.#core = core
-    this.#events = events
+    this.#zones = zones
+    this.#gossip = gossip
   }
 
   /** For how long no peer has been heard. It is infinite once the node is cut off, and 0 if it never can be. */
@@ -113,11 +113,10 @@ export class CutOffDetector {
   }
 
   tick(): void {
-    const core = this.#core
-    const { now, awake, settings } = core
+    const { now, awake, settings } = this.#core
     const ticked = this.#ticked
     this.#ticked = { now, awake }
-    if (this.#isOutdated) this.#counted = countedPeers(core)
+    if (this.#isOutdated) this.#counted = this.#zones.roundTripPeers
     this.#isOutdated = false
     if (this.#counted === 'none') return
     this.#check()
@@ -132,7 +131,7 @@ export class CutOffDetector {
   #contactPeers(isLong: boolean): void {
     this.#hasContacted = isLong
     for (const peer of peersAcrossZones(this.#core, this.#core.settings.fanout))
-      if (this.counts(peer) && this.#events.contact(peer.name) && !isLong) return
+      if (this.counts(peer) && this.#gossip.contactIfIdle(peer.name) && !isLong) return
   }
 
   #silentMs(awake: number): number {
@@ -162,41 +161,4 @@ export class CutOffDetector {
     const who = this.#counted === 'other-zones' ? 'no peer responds from another zone' : 'no peer responds'
     core.log('warn', `${who}, so this node stops serving its keys until their replicas reply`, { silentMs })
   }
-}
-
-/** Returns the zones of the live members, or the first three of them. */
-export function zonesOf({ memberList }: MembershipCore): Set<string> {
-  const zones = new Set<string>()
-  for (const name of memberList.live) if (zones.add((memberList.get(name) as Member).zone).size === 3) break
-  return zones
-}
-
-function countedPeers(core: MembershipCore): 'none' | 'all' | 'other-zones' {
-  const { memberList, self, liveCount } = core
-  if (liveCount < 3 || self.status === 'joining') return 'none'
-  const zones = zonesOf(core).size
-  if (zones > 2) return 'other-zones'
-  return zones === 1 || [...memberList.live].some((name) => memberList.livePeer(name)?.zone === self.zone)
-    ? 'all'
-    : 'none'
-}
-
-/**
- * Returns up to `count` random peers that are alive, apart from the one named `except`. It takes one from each other
- * zone first, and those of this node's zone last, so that the outage of one zone cannot silence all of them.
- */
-export function peersAcrossZones(core: MembershipCore, count: number, except?: string): Member[] {
-  const { memberList, self, random } = core
-  const peers = [...memberList.live].flatMap((name) => {
-    const peer = memberList.livePeer(name)
-    return peer?.status === 'alive' && name !== except ? peer : []
-  })
-  const zones = new Set<string>()
-  const [first, further, inside]: [Member[], Member[], Member[]] = [[], [], []]
-  for (const peer of peers.length > count ? shuffle(peers, random) : peers) {
-    const group = peer.zone === self.zone ? inside : zones.has(peer.zone) ? further : first
-    group.push(peer)
-    zones.add(peer.zone)
-  }
-  return [...first, ...further, ...inside].slice(0, count)
 }

@@ -1,7 +1,6 @@
 /**
  * Notices that the requests of other machines do not reach this node, whether or not its own requests work. A healthy
- * node never waits long for one, because it keeps a caller (echoes.ts). Only peers outside the node's zone count, or
- * all peers if the fleet has one zone.
+ * node never waits long for one, because it keeps a caller (echoes.ts). Only outside peers count (zones.ts).
  *
  *      without a request for    the node
  *      500 ms                   asks a few peers to call it. One of them is its fixed witness, which then keeps the
@@ -15,22 +14,22 @@
  * witness. In a large fleet, it has none to most other peers.
  */
 import type { Member } from '@ringhold/sdk/internal/membership'
-import { isOnRing } from '@ringhold/sdk/internal/protocol'
-import type { MembershipCore } from './core.ts'
-import { contactShare, peersAcrossZones, zonesOf } from './cut-off.ts'
-import type { MessageBuilder } from './message-builder.ts'
-import { cutOffAfterMs } from './settings.ts'
+import type { MembershipCore } from '../core.ts'
+import type { MessageBuilder } from '../message-builder.ts'
+import { cutOffAfterMs } from '../settings.ts'
+import { contactShare } from './cut-off.ts'
+import { fixedWitnessOf, peersAcrossZones } from './witnesses.ts'
+import type { Zones } from './zones.ts'
 
 /** How often a node contacts its fixed witness, whose connection would close after an idle minute. */
 const witnessContactMs = 10_000
 /** How soon a failed contact is repeated. */
 const witnessRetryMs = 500
 
-export class UnreachedDetector {
+export class InboundSilenceDetector {
   readonly #core: MembershipCore
   readonly #builder: MessageBuilder
-  /** The number of zones, up to three. It is undefined after a change of the view. */
-  #zones: number | undefined
+  readonly #zones: Zones
   /** The awake times of the last request from an outside peer, and of the last attempt to get one. */
   #requestedAt = 0
   #contactedAt = 0
@@ -40,15 +39,10 @@ export class UnreachedDetector {
   /** The process that was last contacted as the fixed witness, and the awake time at which that is due again. */
   #witness: { readonly instance: string; readonly url: string; dueAt: number } | undefined
 
-  constructor(core: MembershipCore, builder: MessageBuilder) {
+  constructor(core: MembershipCore, builder: MessageBuilder, zones: Zones) {
     this.#core = core
     this.#builder = builder
-  }
-
-  /** Returns whether a peer's messages count. */
-  isOutside({ name, zone }: Member): boolean {
-    const { self } = this.#core
-    return name !== self.name && (zone !== self.zone || this.#zoneCount === 1)
+    this.#zones = zones
   }
 
   /**
@@ -58,7 +52,8 @@ export class UnreachedDetector {
   mayAnswerUnawares(name: string, since: number, now: number): boolean {
     const { memberList, contacts, liveCount, settings } = this.#core
     const replica = memberList.livePeer(name)
-    if (replica === undefined || !this.isOutside(replica) || (liveCount > 2 && this.#zoneCount !== 2)) return false
+    const hasThirdNode = liveCount > 2 && this.#zones.count !== 2
+    if (replica === undefined || !this.#zones.isOutside(replica) || hasThirdNode) return false
     const hasStopped = now >= since + cutOffAfterMs(settings) + settings.tickIntervalMs
     return !hasStopped && this.#repliedAt <= since && contacts.other.isConnected(replica.instance)
   }
@@ -68,18 +63,14 @@ export class UnreachedDetector {
     return !this.#expectsRequests || !(this.#isReportDue(awake) || this.#isContactDue(awake))
   }
 
-  viewChanged(): void {
-    this.#zones = undefined
-  }
-
   requested(from: Member): void {
-    if (!this.isOutside(from)) return
+    if (!this.#zones.isOutside(from)) return
     this.#requestedAt = this.#core.awake
     this.#isReported = false
   }
 
   replied(from: Member): void {
-    if (this.isOutside(from)) this.#repliedAt = this.#core.now
+    if (this.#zones.isOutside(from)) this.#repliedAt = this.#core.now
   }
 
   /** Contacts the fixed witness again if this node has closed a connection to it. */
@@ -94,7 +85,7 @@ export class UnreachedDetector {
     if (!this.#expectsRequests) this.#requestedAt = awake
     if (this.#isReportDue(awake)) {
       this.#isReported = true
-      effects.push({ type: 'unreached' })
+      effects.push({ type: 'inbound-silence' })
     }
     if (this.#isContactDue(awake)) this.#askForCalls()
     this.#keepWitnessConnected()
@@ -125,11 +116,6 @@ export class UnreachedDetector {
     return awake - Math.max(this.#requestedAt, this.#contactedAt) >= contactShare * cutOffAfterMs(this.#core.settings)
   }
 
-  get #zoneCount(): number {
-    this.#zones ??= zonesOf(this.#core).size
-    return this.#zones
-  }
-
   get #expectsRequests(): boolean {
     const { liveCount, self } = this.#core
     return liveCount > 1 && self.status !== 'joining'
@@ -141,23 +127,6 @@ export class UnreachedDetector {
     const witness = fixedWitnessOf(core, core.self)
     const others = peersAcrossZones(core, core.settings.fanout - 1, witness?.name)
     for (const peer of witness ? [witness, ...others] : others)
-      if (this.isOutside(peer)) core.send(peer.urls.peer, { ...this.#builder.bare(), echoInMs: 0 }, () => {})
+      if (this.#zones.isOutside(peer)) core.send(peer.urls.peer, { ...this.#builder.bare(), echoInMs: 0 }, () => {})
   }
-}
-
-/**
- * Returns the member that follows the given one by name, skipping those of its zone unless there are no others. Every
- * node computes the same one, so a replica knows which peer a coordinator stays in contact with.
- */
-export function fixedWitnessOf({ memberList }: MembershipCore, member: Member): Member | undefined {
-  const { names } = memberList
-  const at = names.indexOf(member.name)
-  let inside: Member | undefined
-  for (let step = 1; step < names.length; step++) {
-    const next = memberList.get(names[(at + step) % names.length] as string)
-    if (next === undefined || !isOnRing(next.status)) continue
-    if (next.zone !== member.zone) return next
-    inside ??= next
-  }
-  return inside
 }

@@ -13,12 +13,12 @@
  * claim its ring tokens through such a firewall. Even a healthy node therefore keeps one caller. It keeps several,
  * which call more often, while its own requests get no replies.
  */
-import type { Member } from '@ringhold/sdk/internal/membership'
-import type { MembershipCore } from './core.ts'
-import type { CutOffDetector } from './cut-off.ts'
-import type { MessageBuilder } from './message-builder.ts'
-import type { Gossip } from './messages/message.ts'
-import { cutOffAfterMs } from './settings.ts'
+import type { MembershipCore } from '../core.ts'
+import type { MessageBuilder } from '../message-builder.ts'
+import type { Gossip } from '../messages/message.ts'
+import { cutOffAfterMs } from '../settings.ts'
+import type { CutOffDetector, GossipRequests } from './cut-off.ts'
+import type { Zones } from './zones.ts'
 
 /** The most nodes that this node calls back. It ignores further requests, and those nodes then ask other peers. */
 export const delayedEchoesMax = 64
@@ -31,35 +31,32 @@ const shares = {
   call: 5 / 8,
   /** A peer echoes at once if the call would be due within this time. A caller that is this late is replaced. */
   margin: 1 / 4,
-  /** The longest delay. The peer's next tick must come before the node takes it for a silence (unreached.ts). */
+  /** The longest delay. The peer's next tick must come before the node takes it for a silence (inbound-silence.ts). */
   longestDelay: 9 / 16,
   /** The delay while the node's own requests are blocked. It is one tick, so that a pause of the callers stops no node. */
   delayIfBlocked: 1 / 10,
 }
 
-export interface EchoEvents {
-  /** Returns whether a peer's requests show that other machines reach this node. */
-  readonly isOutside: (peer: Member) => boolean
-  /** Returns whether a gossip request to a member is in flight. */
-  readonly isBusy: (name: string) => boolean
+interface EchoParts {
+  readonly zones: Zones
+  readonly cutOff: CutOffDetector
+  readonly gossip: GossipRequests
 }
 
 export class Echoes {
   readonly #core: MembershipCore
   readonly #builder: MessageBuilder
-  readonly #cutOff: CutOffDetector
-  readonly #events: EchoEvents
+  readonly #parts: EchoParts
   /** This node's callers, each with the awake time at which it is replaced. */
   readonly #callers = new Map<string, number>()
   /** The members that this node must call, each with the awake time at which that is due. */
   readonly #due = new Map<string, number>()
   #repliedAt = 0
 
-  constructor(core: MembershipCore, builder: MessageBuilder, cutOff: CutOffDetector, events: EchoEvents) {
+  constructor(core: MembershipCore, builder: MessageBuilder, parts: EchoParts) {
     this.#core = core
     this.#builder = builder
-    this.#cutOff = cutOff
-    this.#events = events
+    this.#parts = parts
   }
 
   /** Returns whether a tick at this awake time can be skipped. */
@@ -81,9 +78,9 @@ export class Echoes {
     const limitMs = cutOffAfterMs(settings)
     const marginMs = shares.margin * limitMs
     const isBlocked = awake - this.#repliedAt >= shares.blocked * limitMs
-    const leftMs = isBlocked ? 0 : shares.call * limitMs - this.#cutOff.unheardMs
-    if (leftMs <= marginMs && echo !== 'prompt' && this.#cutOff.counts(from)) return { echoInMs: 0 }
-    if (!this.#events.isOutside(from)) return undefined
+    const leftMs = isBlocked ? 0 : shares.call * limitMs - this.#parts.cutOff.unheardMs
+    if (leftMs <= marginMs && echo !== 'prompt' && this.#parts.cutOff.counts(from)) return { echoInMs: 0 }
+    if (!this.#parts.zones.isOutside(from)) return undefined
     for (const [name, until] of this.#callers) if (name === from.name || awake >= until) this.#callers.delete(name)
     if (this.#callers.size >= (isBlocked ? settings.fanout : 1)) return undefined
     const delayMs = Math.min(Math.max(leftMs, marginMs), shares.longestDelay * limitMs)
@@ -104,7 +101,7 @@ export class Echoes {
     const { awake, settings } = this.#core
     for (const [name, dueAt] of this.#due) {
       // A gossip round that has just chosen the member makes the call unnecessary, unless its request is delayed.
-      if (awake < dueAt + (this.#events.isBusy(name) ? settings.tickIntervalMs : 0)) continue
+      if (awake < dueAt + (this.#parts.gossip.isBusy(name) ? settings.tickIntervalMs : 0)) continue
       this.#due.delete(name)
       this.#send(name, 'delayed')
     }

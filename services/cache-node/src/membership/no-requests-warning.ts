@@ -6,7 +6,7 @@ const silenceMs = 10_000
 const repeatEveryMs = 60_000
 
 /** Logs a periodic warning while a node has live peers but gets no request from any of them. */
-export class UnreachedWarning {
+export class NoRequestsWarning {
   readonly #core: MembershipCore
   #warnAt = Number.POSITIVE_INFINITY
 

@@ -7,11 +7,11 @@
  *      the link between the two nodes      from the witness of a probe (probe.ts), or from a peer that passes it on
  *      this node's outgoing connections    from a peer that finds it in a reply and passes it on, or from a reply to
  *                                          the replica's own gossip or replication
- *      the replica's incoming connections  from such a reply, or by itself (unreached.ts)
+ *      the replica's incoming connections  from such a reply, or by itself (inbound-silence.ts)
  */
-import type { MembershipCore } from './core.ts'
-import type { MessageBuilder } from './message-builder.ts'
-import { type Gossip, missingWritesMax } from './messages/message.ts'
+import type { MembershipCore } from '../core.ts'
+import type { MessageBuilder } from '../message-builder.ts'
+import { type Gossip, missingWritesMax } from '../messages/message.ts'
 
 /** How many replies name a replica. One is enough, unless its receiver cannot reach the replica either. */
 const relaysPerNotice = 3
@@ -53,7 +53,7 @@ export class MissedWriteNotices {
   received({ from, missingWrites = [] }: Gossip): void {
     const { self, effects } = this.#core
     for (const replica of missingWrites) {
-      if (replica === self.name) effects.push({ type: 'unreached-by', member: from.name })
+      if (replica === self.name) effects.push({ type: 'missed-writes-notice', member: from.name })
       else this.#notify(replica, from.name)
     }
   }
