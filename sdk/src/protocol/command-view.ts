@@ -234,11 +234,6 @@ export class CommandView {
     return this.bytes === bytes && this.from >= at + commandHeadBytes && this.to <= end
   }
 
-  /** Returns whether this view's key lies inside the given frame and is its last field. */
-  isAllOf(frame: Frame): boolean {
-    return this.to === frame.end && this.isIn(frame)
-  }
-
   /**
    * Decodes the reader's current frame into this view. Throws if the frame is malformed. Field values are validated
    * later, when the command is executed.

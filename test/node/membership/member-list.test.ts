@@ -1,9 +1,9 @@
 import * as fc from 'fast-check'
 import { MemberList } from '#node/membership/member-list.js'
-import type { Member } from '#sdk/membership/member.js'
-import { mergeViews, type View } from '#sdk/membership/member.js'
+import type { Member, View } from '#sdk/membership/member.js'
 import { test } from '#tap'
 import { holds } from '../../property.ts'
+import { mergeViews } from '../../sdk/membership/merge-views.ts'
 import { anyMember, memberOf } from './members.ts'
 
 function memberListOf(options: { membersMax?: number; rememberMs?: number } = {}): MemberList {

@@ -1,7 +1,8 @@
 import * as fc from 'fast-check'
-import { compareMembers, isGone, type Member, mergeViews, statuses, type View, winner } from '#sdk/membership/member.js'
+import { compareMembers, isGone, type Member, statuses, type View } from '#sdk/membership/member.js'
 import { test } from '#tap'
 import { holds } from '../../property.ts'
+import { mergeViews, winner } from './merge-views.ts'
 
 /**
  * Generates member records with few values per field, so that records for the same name conflict in every possible way.

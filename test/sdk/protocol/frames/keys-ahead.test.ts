@@ -21,6 +21,9 @@ const command = fc.record({
   key: fc.string({ minLength: 1, maxLength: 20 }),
 })
 
+/** Returns whether a view's key is the last field of a frame. */
+const isAllOf = (view, frame) => view.to === frame.end && view.isIn(frame)
+
 test('look-ahead returns the keys of the next frames in order, without affecting the reader', async (t) => {
   const property = fc.property(fc.array(command, { minLength: 1, maxLength: 80 }), fc.nat(4_000), (commands, cut) => {
     const { reader, chunks, names } = receive(commands, cut)
@@ -39,7 +42,7 @@ test('look-ahead returns the keys of the next frames in order, without affecting
         const found = ahead.keys[at++] as CommandView
         if (isCommand(reader.type)) {
           const { type, bytes, end } = reader
-          const isAll = found.isAllOf(reader)
+          const isAll = isAllOf(found, reader)
           if (!found.isIn(reader)) return false
           const { cache, key } = readCommand(reader, names)
           const isSame = found.cache === cache && text(found.bytes.subarray(found.from, found.to)) === text(key)
@@ -72,8 +75,8 @@ test('look-ahead finds every remaining command in the chunk', async (t) => {
   ahead.visit(reader, names)
   const keys = ahead.keys.slice(0, ahead.frames).map(({ bytes, from, to }) => text(bytes.subarray(from, to)))
   t.same(keys, ['k1', 'k2', 'k3', 'k4', 'k5', 'k6', 'k7', 'k8', 'k9'])
-  t.ok(ahead.keys[0]?.isAllOf(reader), 'the first key belongs to the current frame')
-  t.notOk(ahead.keys[1]?.isAllOf(reader))
+  t.ok(isAllOf(ahead.keys[0], reader), 'the first key belongs to the current frame')
+  t.notOk(isAllOf(ahead.keys[1], reader))
 })
 
 test('look-ahead tolerates bytes that are not valid frames', async (t) => {
