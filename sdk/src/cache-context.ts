@@ -1,8 +1,7 @@
 import type { CacheSettings } from './call-options.ts'
 import type { Target } from './commands.ts'
 import type { FeatureEngine } from './engine.ts'
-import type { HotValues } from './near-cache/hot-values.ts'
-import type { NearCache } from './near-cache/near-cache.ts'
+import type { KeptValues } from './near-cache/kept-values.ts'
 import type { Command } from './protocol/index.ts'
 import type { ValueDecoders } from './results.ts'
 import { bindContext } from './time/async-context.ts'
@@ -13,9 +12,7 @@ export interface CacheContext {
   readonly engine: FeatureEngine
   readonly target: Target
   readonly settings: CacheSettings
-  readonly near: NearCache | undefined
-  /** The client's hot values, unless they are off, or the cache has a near cache or a codec of the application. */
-  readonly hot: HotValues | undefined
+  readonly kept: KeptValues
   readonly decoders: ValueDecoders
   /** Whether the cache's codec is the application's own. */
   readonly hasCustomCodec: boolean

@@ -28,7 +28,6 @@ import {
   type TouchCommand,
   utf8BytesPerUnit,
   type Version,
-  type Watching,
   withStalePeriod,
 } from './protocol/index.ts'
 
@@ -170,16 +169,8 @@ export interface ExportedEntry {
   readonly tags?: readonly string[] | undefined
 }
 
-/** Returns a plain get. With `hot`, it has a version check if the key has a hot value. */
-export function getCommand(
-  { cache, limits }: Target,
-  key: unknown,
-  hot?: { checkOf(cache: string, key: string): Watching | undefined },
-): GetCommand {
-  const storedKey = storedKeyOf(key, limits)
-  const watch = hot?.checkOf(cache, storedKey)
-  if (watch === undefined) return { type: 'get', cache, key: storedKey }
-  return { type: 'get', cache, key: storedKey, isWhole: false, watch, leasing: undefined }
+export function getCommand({ cache, limits }: Target, key: unknown): GetCommand {
+  return { type: 'get', cache, key: storedKeyOf(key, limits) }
 }
 
 /** Returns a get command that also fetches the entry's tags and stale values. */

@@ -92,7 +92,7 @@ export class Caller {
         // Do not read a key again if its node was unreachable, because that would only delay loading it.
         const reachable = unresolved.filter(({ found }) => found !== 'unreachable')
         signal?.throwIfAborted()
-        await readAll(context, settings, reachable, context.near?.findAll(reachable.map(({ command }) => command.key)))
+        await readAll(context, settings, reachable, context.kept.findAll(reachable.map(({ command }) => command.key)))
       }
       this.streams.end(this.#values.values())
       return this.#values

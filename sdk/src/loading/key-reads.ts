@@ -71,11 +71,11 @@ export function enter({ target, loads }: LoadingCache, key: string, storedKey: s
  */
 export function readOf(context: LoadingCache, settings: LoadSettings, { command, reader }: RequestedKey): GetCommand {
   const { cache, key } = command
-  const { engine, near, hot, loads } = context
-  const check = hot?.checkOf(cache, key)
-  if (check === undefined && loads.needsLease(reader))
-    loads.addLease(reader, new ReadLease(engine, command, loadMsOf(settings)))
-  return { type: 'get', cache, key, isWhole: true, watch: check ?? near?.watch(key), leasing: reader.lease }
+  const { engine, kept, loads } = context
+  const watch = kept.watch(key)
+  const isHot = watch !== undefined && !kept.isShared
+  if (!isHot && loads.needsLease(reader)) loads.addLease(reader, new ReadLease(engine, command, loadMsOf(settings)))
+  return { type: 'get', cache, key, isWhole: true, watch, leasing: reader.lease }
 }
 
 export function leave({ loads }: LoadingCache, { reader, found }: RequestedKey): void {
@@ -112,11 +112,9 @@ export async function validate(
   }
 }
 
-/**
- * Freezes a value if a hit from the cache's near cache would be frozen too.
- */
-export function shared({ near, validator, target }: LoadingCache, value: unknown, contentType: string): unknown {
-  if (near === undefined || validator !== undefined || Object.isFrozen(value)) return value
+/** Freezes a value if a hit from the cache's near cache would be frozen too. */
+export function shared({ kept, validator, target }: LoadingCache, value: unknown, contentType: string): unknown {
+  if (!kept.isShared || validator !== undefined || Object.isFrozen(value)) return value
   if (contentType === jsonType) frozen(value)
   else if (contentType === typedType && target.keepsTypes) freezeTyped(value)
   return value
@@ -147,7 +145,7 @@ export function decodersOf(context: LoadingCache): Decoders {
 function newDecoders(context: LoadingCache): Decoders {
   const local = newDecoder(context)
   const onError = (error: unknown) => readFailed(context.engine, error)
-  const decoders = { local, remote: { ...((context.near ?? context.hot)?.caching(local) ?? local), onError } }
+  const decoders = { local, remote: { ...context.kept.caching(local), onError } }
   decodersByCache.set(context, decoders)
   return decoders
 }

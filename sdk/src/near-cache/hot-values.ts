@@ -14,6 +14,7 @@ import type { GetCommand, Hit, Miss, ReceivedHit } from '../protocol/index.ts'
 import { unmarkedType } from '../protocol/stale-value.ts'
 import type { ResultDecoder } from '../result-decoder.ts'
 import type { InvalidationStream } from '../transport/invalidation-stream.ts'
+import { type KeptValues, nothingKept } from './kept-values.ts'
 import { type Copyable, Shapes } from './shapes.ts'
 import { Sightings } from './sightings.ts'
 import { bytesOf, type Sized, templateOf } from './template.ts'
@@ -78,10 +79,6 @@ export class HotValues {
     this.#admission = admission
   }
 
-  get isOn(): boolean {
-    return this.#bytesMax > 0
-  }
-
   stats(): HotValueStats {
     return { served: this.#served, entries: this.#all.length, bytes: this.#bytes }
   }
@@ -94,15 +91,25 @@ export class HotValues {
     this.#sightings = undefined
   }
 
-  /** Returns the `watch` field for a get of the key, or undefined if the key has no hot value. */
-  checkOf(cache: string, key: string): VersionCheck<HotValue> | undefined {
-    const kept = this.#byCache.get(cache)?.get(key)
-    return kept && new VersionCheck(kept)
-  }
-
-  /** Wraps a result decoder so that it gets the values that nodes leave out, and so that each reply updates the table. */
-  caching<R>({ read, whenUnreachable }: ResultDecoder<GetCommand, R>): ResultDecoder<GetCommand, R> {
-    return { read: (outcome, command) => read(this.#applyReply(outcome, command), command), whenUnreachable }
+  /** Returns the hot values of one cache. A get has a `watch` field only if its key has one. */
+  of(cache: string): KeptValues {
+    if (this.#bytesMax === 0) return nothingKept
+    // All plain reads of a handle have one decoder, which is therefore wrapped only once.
+    let last: { readonly given: unknown; readonly wrapped: ResultDecoder<GetCommand, unknown> } | undefined
+    return {
+      ...nothingKept,
+      watch: (key) => {
+        const kept = this.#byCache.get(cache)?.get(key)
+        return kept && new VersionCheck(kept)
+      },
+      caching: <R>(given: ResultDecoder<GetCommand, R>) => {
+        if (last?.given !== given) {
+          const read = (outcome: Hit | Miss, get: GetCommand) => given.read(this.#applyReply(outcome, get), get)
+          last = { given, wrapped: { read, whenUnreachable: given.whenUnreachable } }
+        }
+        return last.wrapped as ResultDecoder<GetCommand, R>
+      },
+    }
   }
 
   #applyReply(outcome: Hit | Miss, command: GetCommand): Hit | Miss {
@@ -179,7 +186,7 @@ export class HotValues {
 
   /** Returns undefined also for a value that cannot be decoded. The caller's own decoder then reports the error. */
   #templateOf({ value, contentType }: Hit): Sized | undefined {
-    if (!this.isOn) return undefined
+    if (this.#bytesMax === 0) return undefined
     try {
       return templateOf(decode(value, unmarkedType(contentType)), this.#shapes, this.#bytesMax * hotValueShareMax)
     } catch {

@@ -13,7 +13,7 @@
  * Once it is full, it admits only the values of keys that were also read recently (doorkeeper.ts).
  */
 import { LRUCache } from 'lru-cache'
-import type { CallSettings, NearCacheOptions } from '../call-options.ts'
+import type { NearCacheOptions } from '../call-options.ts'
 import { isSharedType } from '../codecs/codec.ts'
 import { bytesOfDates } from '../codecs/shared-values.ts'
 import { typedType } from '../codecs/typed-json.ts'
@@ -31,6 +31,7 @@ import type { Runtime } from '../time/timers.ts'
 import { isTraced, nearCacheChannel, traceNearHits } from '../tracing/channels.ts'
 import type { InvalidationStream } from '../transport/invalidation-stream.ts'
 import { Doorkeeper } from './doorkeeper.ts'
+import type { KeptValues } from './kept-values.ts'
 import type { NearCaches } from './near-caches.ts'
 import { completed, isUnchanged, lastingKeyOf, streamOf, VersionCheck } from './version-check.ts'
 
@@ -41,19 +42,14 @@ export type NearCacheSettings = Readonly<Record<keyof NearCacheOptions, number>>
 const entryBytes = 256
 const expired: Miss = { type: 'miss', reason: 'expired' }
 
-/** The part of the engine that a near cache uses to send gets to the fleet. */
-interface Runner {
-  begin(): void
-  run<R>(command: GetCommand, settings: CallSettings, decoder: ResultDecoder<GetCommand, R>): Promise<R>
-}
-
 export interface NearCacheDependencies {
   readonly runtime: Runtime
   readonly all: NearCaches
   readonly decode: (hit: Hit) => unknown
 }
 
-export class NearCache {
+export class NearCache implements KeptValues {
+  readonly isShared = true
   readonly settings: NearCacheSettings
   /** The logical time at which the cache was last cleared. Entries that were requested earlier must be revalidated. */
   clearedAt = 0
@@ -93,7 +89,6 @@ export class NearCache {
     this.#entries.clear()
   }
 
-  /** Returns the cached entry for a key, if it can be served without revalidation. */
   find(key: string): NearEntry | undefined {
     if (this.#checksEveryRead) return undefined
     const kept = this.#find(key, this.#dependencies.runtime.now())
@@ -101,7 +96,6 @@ export class NearCache {
     return kept
   }
 
-  /** Works like `find` for all keys of a call. */
   findAll(keys: readonly string[]): (NearEntry | undefined)[] {
     const nowMs = this.#dependencies.runtime.now()
     const found = keys.map((key) => (this.#checksEveryRead ? undefined : this.#find(key, nowMs)))
@@ -121,38 +115,7 @@ export class NearCache {
     return kept
   }
 
-  /** Serves a get from the near cache if possible, and otherwise fetches the key from the fleet. */
-  read<R>(
-    runner: Runner,
-    command: GetCommand,
-    settings: CallSettings,
-    decoder: ResultDecoder<GetCommand, R>,
-  ): Promise<R> {
-    const kept = settings.signal?.aborted ? undefined : this.find(command.key)
-    if (kept === undefined) return this.#fetch(runner, command, settings, decoder)
-    runner.begin()
-    return Promise.resolve(decoder.read(kept, command))
-  }
-
-  /** Fetches a key from the fleet and caches the reply. */
-  #fetch<R>(
-    runner: Runner,
-    command: GetCommand,
-    settings: CallSettings,
-    decoder: ResultDecoder<GetCommand, R>,
-  ): Promise<R> {
-    return runner.run(this.watchedGet(command), settings, this.caching(decoder))
-  }
-
-  /**
-   * Returns a get command that also subscribes to invalidations of the key, and carries the cached version if there is
-   * one.
-   */
-  watchedGet({ cache, key }: GetCommand): GetCommand {
-    return { type: 'get', cache, key, isWhole: true, watch: this.watch(key), leasing: undefined }
-  }
-
-  /** Counts a miss, and returns the `watch` field for the get that fetches the key. */
+  /** Counts a miss. The get carries the cached version, and subscribes to invalidations unless `ttlMs` is 0. */
   watch(key: string): Watching {
     this.misses++
     if (this.#checksEveryRead) return new VersionCheck(this.#entries.get(key))
@@ -165,7 +128,6 @@ export class NearCache {
     })
   }
 
-  /** Wraps a result decoder so that each reply updates the near cache before it is decoded. */
   caching<R>({ read, whenUnreachable }: ResultDecoder<GetCommand, R>): ResultDecoder<GetCommand, R> {
     return {
       read: (outcome, command) => read(this.#applyReply(outcome, command), command),

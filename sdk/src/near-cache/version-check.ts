@@ -43,11 +43,7 @@ export function streamOf(outcome: Hit | Miss): InvalidationStream | undefined {
 }
 
 /** Returns a node's reply with a value that the client has kept. Like the reply, it is valid until the next is read. */
-export function completed(
-  { contentType, version, ttlMs, tags }: Hit,
-  value: Uint8Array,
-  decoded: unknown,
-): Hit & { readonly decoded: unknown } {
+export function completed({ contentType, version, ttlMs, tags }: Hit, value: Uint8Array, decoded: unknown): Hit {
   return { type: 'hit', contentType, version, ttlMs, tags, value, decoded }
 }
 

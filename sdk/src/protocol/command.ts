@@ -290,6 +290,8 @@ export interface Hit {
    * the command requested it.
    */
   readonly copies?: number | undefined
+  /** @internal Present if the client has kept the value. Unless it is undefined, it replaces the bytes in `value`. */
+  readonly decoded?: unknown
 }
 
 /** The reasons why a key that once existed can be missing. */

@@ -94,7 +94,6 @@ export function keptOf(hit: Hit): UnmarkedHit {
     version,
     ttlMs: ttlMs - staleMs,
     ...(tags && { tags }),
-    // A hit from a near cache carries its decoded value.
     ...('decoded' in hit && { decoded: hit.decoded }),
   } as const
   return { hit: unmarked, isMissing: false }
