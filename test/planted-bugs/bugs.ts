@@ -904,6 +904,13 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: 'false',
   },
   {
+    name: "any node may confirm a hot value's version",
+    caughtBy: testOf('sdk/near-cache/version-check.test', 'with hot values'),
+    file: '#sdk/near-cache/version-check.js',
+    find: 'kept?.stream?.sharesNodeWith(heardBy)',
+    replace: 'kept',
+  },
+  {
     name: 'a near cache ignores invalidation messages',
     caughtBy: sdkPlan(healthyFleet, 'a read is wrong: a read of client-1'),
     file: '#sdk/transport/invalidation-stream.js',

@@ -1,10 +1,8 @@
-import type { CacheNode } from '#node/index.js'
 import { Ringhold, type RingholdOptions } from '#sdk/index.js'
 import { staleMsMax } from '#sdk/transport/invalidation-stream.js'
 import { patienceMs, until } from '#support/until.ts'
 import { test } from '#tap'
 import { addNode, settle, startFleet } from '../../integration/in-process-fleet.ts'
-import { writeEntry } from '../../node/store/entries.ts'
 
 type Options = Omit<RingholdOptions, 'nodes'>
 
@@ -276,38 +274,4 @@ test('clearing a prefix invalidates a near-cached value that the node has evicte
     'the invalidation or its deadline',
   )
   t.equal(await near.get('user:1'), undefined)
-})
-
-/** Stores a value on one node, always with the same version. */
-function plant({ store, ring, clock }: CacheNode, text: string): void {
-  const entry = { value: Buffer.from(text), contentType: 'text/plain', version: 1, expiresAt: undefined }
-  writeEntry(store, { token: ring.token('key'), cache: 'default', key: Buffer.from('key') }, entry, clock.now())
-}
-
-test('with ttlMs 0, a new coordinator does not confirm the value of the old one', async (t) => {
-  const nodes = await startFleet(t, 2)
-  await settle(nodes)
-  for (const node of nodes) plant(node, node.config.name)
-  const urls = nodes.map(({ clientUrl }) => clientUrl)
-  const options = { timeoutMs: patienceMs, hedgeAfterMs: patienceMs, nearCache: { ttlMs: 0 } }
-  await using client = await Ringhold.connect({ nodes: urls, ...options })
-  const first = await client.get('key')
-  await nodes.find(({ config }) => config.name === first)?.stop()
-  t.equal(await client.get('key'), nodes.find(({ config }) => config.name !== first)?.config.name)
-})
-
-test('with ttlMs 0, a new node at the same address does not confirm the value of the old one', async (t) => {
-  const nearCache = { ttlMs: 0 }
-  const before = await addNode(t, [], 'node')
-  await settle([before])
-  plant(before, 'before')
-  await using client = await Ringhold.connect({ nodes: before.clientUrl, timeoutMs: patienceMs, nearCache })
-  client.on('error', () => {})
-  t.equal(await client.get('key'), 'before')
-  const port = Number(new URL(before.clientUrl).port)
-  await before.stop()
-  const after = await addNode(t, [], 'node', { port })
-  await settle([after])
-  plant(after, 'after')
-  t.equal(await client.get('key'), 'after')
 })
