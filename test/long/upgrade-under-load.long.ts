@@ -1,4 +1,4 @@
-/** Tests a rolling upgrade from the previous version, with its SDK and the current one. */
+/** The gate's rolling upgrade from the previous version. upgrade.long.ts inspects every stage, and the rollback. */
 
 import { patienceMs } from '#support/until.ts'
 import { test } from '#tap'
@@ -8,7 +8,7 @@ import { checkUpgrade, previousFleet } from './rolling-upgrade.ts'
 test('a rolling upgrade under load fails no SDK call, and neither loses, resurrects nor repeats a write', {
   timeout: 10 * patienceMs,
 }, async (t) => {
-  await checkUpgrade(t, await previousFleet(t))
+  await checkUpgrade(t, await previousFleet(t), { isBrief: true })
 })
 
 test(
