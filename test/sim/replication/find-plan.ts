@@ -1,7 +1,7 @@
 /**
  * `npm run sim:find -- 'NAME'` repairs a test after a change has shifted the timing of the simulator. For the name of a
  * known limit, it searches for a seed that shows the limit. For the name of a planted bug, it searches for a plan that
- * catches the bug: first among those that CI runs anyway, and then among variations and generated plans.
+ * catches the bug: first among the stored ones, and then among variations and generated plans.
  */
 import { type PlantedBug, plantedBugs } from '../../planted-bugs/bugs.ts'
 import { firstCatch } from '../../planted-bugs/run-planted.ts'

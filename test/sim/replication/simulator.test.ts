@@ -1,6 +1,6 @@
 /**
  * Runs whole fleets in virtual time with seeded fault injection. See run.ts for the phases of a run, and oracle.ts and
- * convergence.ts for the invariants. The tests in stored/ run every plan that has ever failed, and `npm run sim:long`
+ * convergence.ts for the invariants. The tests in stored/ run the stored plans, and `npm run sim:long`
  * runs any number of generated plans, and shrinks those that fail.
  */
 

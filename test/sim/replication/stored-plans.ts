@@ -1,4 +1,4 @@
-/** The simulator plans that CI runs for every commit. They are the same in every run, whatever SEED is. */
+/** The stored simulator plans. They are the same in every run, whatever SEED is. */
 import { joinScenarios } from './join-plans.ts'
 import { keptPlans } from './kept-plans.ts'
 import { knownLimits } from './known-limits.ts'
@@ -24,14 +24,14 @@ export type PlanName = string | number
  */
 export const fixedSeeds: readonly number[] = [1, 2, 3, 12, 26, tinyFrom + 2]
 
-/** The plans that the tests in stored/ run. */
+/** The plans that the gate or the release run checks, as stored/test-plans.ts decides. */
 export const storedPlans: readonly StoredPlan[] = [
   ...Object.entries(keptPlans).map(([name, plan]) => ({ name, plan })),
   ...Object.entries(joinScenarios(1)).map(([name, scenario]) => ({ name, ...scenario })),
   ...Object.entries(knownLimits).map(([name, limit]) => ({ name, ...limit })),
 ]
 
-/** The plans in which CI requires all invariants to hold. A planted bug names one of these. */
+/** The plans in which all invariants must hold. A planted bug names one, which puts it into the gate. */
 export const passingPlans: readonly PlanName[] = [
   ...fixedSeeds,
   ...storedPlans.flatMap(({ name, breach }) => (breach === undefined ? name : [])),

@@ -1,3 +1,3 @@
-import { testPlans } from './test-plans.ts'
+import { gatePlans, testPlans } from './test-plans.ts'
 
-testPlans('even')
+testPlans(gatePlans('even'))
