@@ -89,7 +89,8 @@ test('commands keep to their fleet and its members when addresses lead elsewhere
         }
       }
       const targets = follower.targets([one.url]).reverse()
-      const clear = { method: 'DELETE', path: '/v1/caches/foreign/keys', body: Buffer.alloc(0), token: undefined }
+      const path = '/v1/caches/foreign/keys?all=true'
+      const clear = { method: 'DELETE', path, body: Buffer.alloc(0), token: undefined }
       t.equal((await proxyRequest(clear, targets)).statusCode, 204, 'the console goes on to the next node')
       t.strictSame(await clientSeedsOf(targets, undefined), [one.url])
       t.strictSame([...new Set(two.paths)], ['/v1/topology'], 'the node gets no other request')
