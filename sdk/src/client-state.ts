@@ -1,5 +1,6 @@
 /** The state that all caches of one client share: the engine, and the features that stand on it. */
 import { channel } from 'node:diagnostics_channel'
+import { LimiterPeriods } from './collections/limiter-periods.ts'
 import { LocalLimits } from './collections/local-limits.ts'
 import type { Engine, EngineStats, Feature } from './engine.ts'
 import { Loads } from './loading/singleflight.ts'
@@ -21,6 +22,7 @@ export interface ClientState {
   readonly pubsub: PubSub
   readonly locks: Locks
   readonly localLimits: LocalLimits
+  readonly limiterPeriods: LimiterPeriods
 }
 
 export function clientStateOf(engine: Engine): ClientState {
@@ -32,6 +34,7 @@ export function clientStateOf(engine: Engine): ClientState {
     pubsub,
     locks,
     localLimits,
+    limiterPeriods: new LimiterPeriods(() => localLimits.now()),
     loads: new Loads(engine.runtime),
     updates: new UpdateQueues(engine.runtime),
   }

@@ -93,6 +93,7 @@ const sources = readdirSync(new URL(nodeSources, root), { recursive: true, encod
   .map((file) => nodeSources + file)
 const otherSources = [
   'sdk/src/protocol/limits.ts',
+  'sdk/src/collections/limiter-periods.ts',
   'sdk/src/collections/local-limits.ts',
   'sdk/src/adapters/opentelemetry.ts',
   'cli/src/console/fleet-history.ts',

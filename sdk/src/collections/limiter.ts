@@ -9,6 +9,7 @@ import { keyBusyRetryMs, type ResultDecoder } from '../result-decoder.ts'
 import { deleteDecoder } from '../results.ts'
 import { type CommandTrace, isTraced, partOf, tracedDecision } from '../tracing/channels.ts'
 import { readNames, unchanged } from './collection.ts'
+import { alternationError, type LimiterName, type LimiterPeriods } from './limiter-periods.ts'
 import type { LocalLimits } from './local-limits.ts'
 import { type OperationCall, sendRead, sendWrite, writeDecoder } from './send.ts'
 
@@ -48,7 +49,7 @@ export interface LimitResult {
   readonly reason?: 'unreachable'
 }
 
-type LimiterContext = CacheContext & { readonly localLimits: LocalLimits }
+type LimiterContext = CacheContext & { readonly localLimits: LocalLimits; readonly limiterPeriods: LimiterPeriods }
 
 const policyNames = new Set(['limit', 'periodMs', 'burst'])
 const consumeNames = new Set([...readNames, 'cost', 'minCopies'])
@@ -56,11 +57,12 @@ const consumeNames = new Set([...readNames, 'cost', 'minCopies'])
 /**
  * A rate limiter with one token bucket for each ID, such as a user or an address. The bucket is stored under the key
  * `name:id` until it is full again, so an eviction refills it. Retries and failovers take each token once.
- * Limiters with one name share their buckets, so give each policy its own name.
+ * Limiters with one name share their buckets, so two limits on one ID need two names.
  */
 export class Limiter {
   readonly #context: LimiterContext
   readonly #name: string
+  readonly #sharedName: LimiterName
   readonly #policy: { readonly limit: number; readonly periodMs: number; readonly burst: number }
   /** Its result is undefined if the call fails open, unless the key is busy. */
   readonly #decoder: ResultDecoder<CountedSet, LimitResult | undefined>
@@ -73,6 +75,7 @@ export class Limiter {
     checkOperation({ type: 'limiter.consume', limit, periodMs, burst })
     this.#context = context
     this.#name = name
+    this.#sharedName = context.limiterPeriods.nameOf(context.target.cache, name, periodMs)
     this.#policy = { limit, periodMs, burst }
     const busy = { allowed: false, limit, remaining: 0, retryAfterMs: keyBusyRetryMs, resetAfterMs: keyBusyRetryMs }
     this.#decoder = { ...writeDecoder<LimitResult | undefined>(undefined), whenKeyBusy: Object.freeze(busy) }
@@ -86,6 +89,8 @@ export class Limiter {
    * That denial has `retryAfterMs: 1000`. The bucket in this process still decides if the failure may have another
    * cause: the key's node has just failed or stalled, the waiting calls fit into one round trip, or the whole client
    * has reached `inFlightMax`.
+   *
+   * Rejects with RINGHOLD_BAD_OPTION if this client's calls for the ID alternate between two periods under one name.
    */
   consume(id: string, options: ConsumeOptions = noOptions): Promise<LimitResult> {
     return isTraced() ? this.#consumeTraced(id, options) : this.#consume(id, options, undefined)
@@ -113,6 +118,8 @@ export class Limiter {
       const denied = await sendRead(call, partOf(trace, { ...operation, cost: 0 }), deny, undefined, denial)
       return denied ?? this.#consumeLocally(call, operation)
     }
+    const otherMs = cost > 0 ? this.#context.limiterPeriods.use(this.#sharedName, call.key, periodMs) : undefined
+    if (otherMs !== undefined) throw alternationError(this.#name, periodMs, otherMs)
     const result = await (cost === 0
       ? sendRead(call, operation, unchanged<LimitResult>, undefined, this.#decoder.whenKeyBusy)
       : sendWrite(call, operation, this.#decoder, minCopies))
@@ -122,10 +129,11 @@ export class Limiter {
 
   /** Refills an ID's bucket in the fleet and in this process, and returns whether the fleet's lacked any tokens. */
   async reset(id: string, options: CallOptions = noOptions): Promise<boolean> {
-    const { engine, target, localLimits } = this.#context
+    const { engine, target, localLimits, limiterPeriods } = this.#context
     const settings = this.#settingsOf(options, readNames)
     const command = deleteCommand(target, this.#keyOf(id), noOptions)
     localLimits.delete(target.cache, command.key)
+    limiterPeriods.forget(this.#sharedName, command.key)
     try {
       return await engine.calls.run(command, settings, deleteDecoder)
     } catch (error) {

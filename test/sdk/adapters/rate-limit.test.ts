@@ -265,3 +265,16 @@ test('beyond `localIdsMax`, the least recently used ID is forgotten', async (t) 
   limits.advance(windowMs)
   t.equal(limits.get('a', '0'), undefined)
 })
+
+test('in rate-limiter-flexible, limiters without a `keyPrefix` share a counter only if they have one policy', async (t) => {
+  const { client, node, time } = await virtualClient()
+  const Limiter = flexibleRateLimiter(client, flexible)
+  const [short, long] = [
+    { points: 10, duration: 1 },
+    { points: 3, duration: 3_600 },
+  ]
+  for (const options of [short, long, long, { ...long, keyPrefix: 'rlflx' }, { ...long, keyPrefix: '' }])
+    await time.until(new Limiter(options).consume('ada'))
+  const counts = { 'rlflx:10/1:ada': 1, 'rlflx:3/3600:ada': 2, 'rlflx:ada': 1, ada: 1 }
+  t.strictSame(Object.fromEntries(node.numbers), counts)
+})
