@@ -1,6 +1,6 @@
 /**
  * The options that each of a cache's basic methods uses, and what happens to the others. Programs share one options
- * object between methods, so an option of another method is refused only if the call would delete more than was asked.
+ * object between methods, so an option of another method is refused only if it would narrow a selection of keys.
  */
 import { isUnset, noOptions, sharedNames, stalePeriodNames as stalePeriods } from './call-options.ts'
 import type { Events } from './events.ts'
@@ -22,7 +22,6 @@ interface Rule {
 
 const ruleOf = (own: string[], surprises: string[] = [], cure = ''): Rule => ({ own: new Set(own), surprises, cure })
 const keepsTags = 'The entry keeps its tags; use `set` or `update` to change them.'
-const onlyPrefix = 'It selects keys only by `prefix`.'
 
 const rules = {
   get: ruleOf(call),
@@ -46,9 +45,9 @@ const rules = {
   take: ruleOf(write),
   touch: ruleOf([...write, 'ttlMs'], ['tags'], keepsTags),
   getAndTouch: ruleOf([...write, 'ttlMs'], ['tags'], keepsTags),
-  keys: ruleOf([...call, 'prefix', 'includeStale'], selections, onlyPrefix),
-  entries: ruleOf([...call, 'prefix'], selections, onlyPrefix),
-  count: ruleOf([...call, 'prefix'], selections, onlyPrefix),
+  keys: ruleOf([...call, 'prefix', 'includeStale']),
+  entries: ruleOf([...call, 'prefix']),
+  count: ruleOf([...call, 'prefix']),
   clear: ruleOf([...call, 'prefix'], ['minCopies'], 'It reaches every node that is up.'),
   invalidateTag: ruleOf(call, [...conditions, 'minCopies'], 'It deletes every entry that has the tag.'),
 }
@@ -81,14 +80,24 @@ export function checkOptions(
         })
     } else if (!sharedNames.has(name) && !isUnset(options, name))
       throw badOption(`unknown option \`${name}\` for \`${method}\`; valid options are ${[...own].join(', ')}`)
-    else if ((options[name] === undefined || options[name] === false) && !(method === 'clear' && name === 'tags'))
-      continue
-    else if (method === 'clear' && selections.includes(name))
-      throw badOption(
-        `\`clear\` cannot select entries by \`${name}\`, so nothing was deleted; use \`prefix\` or \`invalidateTag\``,
-      )
+    else if (own.has('prefix') && narrows(name, options[name])) throw selectionError(method, name)
+    else if (options[name] === undefined || options[name] === false) continue
     else if (surprises.includes(name)) warn(name, `\`${method}\` ignores the option \`${name}\`. ${cure}`)
   }
+}
+
+/** Returns whether an option asks for only some entries. Undefined tags do, because they come from an unset variable. */
+function narrows(name: string, value: unknown): boolean {
+  return name === 'tags' || (selections.includes(name) && value !== undefined && value !== false)
+}
+
+function selectionError(method: Method, name: string): RingholdError {
+  const refusal = `\`${method}\` cannot select entries by \`${name}\``
+  return badOption(
+    method === 'clear'
+      ? `${refusal}, so nothing was deleted; use \`prefix\` or \`invalidateTag\``
+      : `${refusal}; use \`prefix\`, or \`invalidateTag\` to delete the entries that have a tag`,
+  )
 }
 
 function isOptionsObject(given: unknown): boolean {
