@@ -5,7 +5,14 @@ import { examples } from '../arguments.ts'
 import { failureOf, readFleet } from '../backup/read-fleet.ts'
 import type { Context, Shell } from '../context.ts'
 import { lineOf } from '../fleet/entry-document.ts'
-import { unmatchedPrefixWarning } from '../key-pattern.ts'
+import {
+  KeyPattern,
+  keptStartOf,
+  patternOfPrefix,
+  reachesHash,
+  skippedText,
+  unmatchedPrefixWarning,
+} from '../key-pattern.ts'
 import { BatchedOutput } from '../output/batched-output.ts'
 import { plural } from '../output/format.ts'
 import type { Report } from '../output/report.ts'
@@ -35,18 +42,24 @@ async function dump(context: Context, { cache, prefix }: Selection, isCacheNamed
   checkCacheName(cache)
   let bar: ReturnType<typeof progressBar>
   let entries = 0
+  const pattern = prefix !== undefined && reachesHash(prefix) ? new KeyPattern(patternOfPrefix(prefix)) : undefined
+  // A key is listed again if the fleet changes during the dump.
+  const skipped = new Set<string>()
   const output = new BatchedOutput(context.terminal.stdout)
   try {
     const warnings = await readFleet({
       access: context,
       caches: [cache],
-      prefix,
+      prefix: prefix && keptStartOf(prefix),
       includesStale: false,
       retryMs: context.convergenceTimeoutMs,
       onStart: (start) => {
         bar = progressBar(context, start.entries)
       },
       read: async (target, key) => {
+        const verdict = pattern?.judge(key) ?? 'match'
+        if (verdict === 'unknown') skipped.add(key)
+        if (verdict !== 'match') return undefined
         const askedAt = Date.now()
         const entry = await target.getBytes(key)
         return entry && { ...entry, askedAt }
@@ -57,7 +70,8 @@ async function dump(context: Context, { cache, prefix }: Selection, isCacheNamed
         return output.add(`${lineOf(key, entry, entry.askedAt)}\n`)
       },
     }).finally(() => output.flush())
-    if (entries === 0) context.warn(unmatchedPrefixWarning(prefix))
+    if (skipped.size > 0) context.warn(skippedText(skipped.size))
+    else if (entries === 0) context.warn(unmatchedPrefixWarning(prefix))
     const hint = isCacheNamed ? '' : '; other caches are not included, but `ringhold backup FILE` saves all of them'
     const summary = `dumped ${plural(entries, 'entry', 'entries')} from cache "${cache}"${hint}`
     return { note: [...warnings.map((warning) => `warning: ${warning}`), summary].join('\n') }

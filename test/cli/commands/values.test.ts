@@ -123,6 +123,7 @@ test('values pass through a fleet unchanged', async (t) => {
       await long.setMany(keys.map((key) => [key, 1] as const))
       const stderr = /1 key of over 512 bytes could not be compared/
       t.match(await call('keys', prefix), { code: 0, stdout: /^.*1"\}\n$/, stderr })
+      t.match(await call('dump', prefix), { code: 0, stdout: /^\{"key":"[^"]*1".*\n$/, stderr })
       t.match(await call('count', prefix), { code: 0, stdout: /"count":1,"skipped":1/, stderr })
       t.match(await call('clear', prefix), { code: 0, stdout: /"skipped":1/, stderr })
       t.strictSame(await long.getMany(keys), [undefined, 1])
