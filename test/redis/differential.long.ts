@@ -92,7 +92,7 @@ async function compare(steps: readonly Step[], protocol: string, isPipelined: bo
   const comparisons = pairs.map(([node, other]) => new Comparison(node as Connection, other as Connection))
   const [first] = comparisons as [Comparison]
   try {
-    await first.check([['SELECT', '16'], ['FLUSHALL'], ['SELECT', '0']])
+    await first.check([['FLUSHALL']])
     let position = 0
     for (const { node, drafts, expiring, scan } of steps) {
       const comparison = comparisons[node] as Comparison

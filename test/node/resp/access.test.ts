@@ -124,6 +124,21 @@ test('a database that groups hash tags has the permissions of its own cache', as
   t.equal(await limiter.one('GET {a}1'), 'v')
 })
 
+test('FLUSHALL needs the databases 0 to 15, and clears the higher ones that the client may clear', async (t) => {
+  const adminOf = (...numbers: number[]) => numbers.map((number) => `db${number}:admin`).join(' ')
+  const low = adminOf(...Array.from({ length: 15 }, (_, at) => at + 1))
+  const rights = { some: `default:admin ${low} ${adminOf(17)} db16:write`, few: `${low} ${adminOf(17)}`, all: 'admin' }
+  const { clientOf } = await guardedNode(t, rights)
+  const all = await clientOf('all')
+  const inEach = async (command: string) =>
+    (await all.all(...[1, 16, 17, 18].flatMap((number) => [`SELECT ${number}`, command]))).filter((_, at) => at % 2)
+  await inEach('SET k v')
+  t.match(await (await clientOf('few')).one('FLUSHALL'), /^-NOPERM/)
+  t.strictSame(await inEach('DBSIZE'), [1, 1, 1, 1])
+  t.equal(await (await clientOf('some')).one('FLUSHALL'), '+OK')
+  t.strictSame(await inEach('DBSIZE'), [0, 1, 0, 1])
+})
+
 test('a batch above the rate limit waits and succeeds, and the other clients of its access token are served', async (t) => {
   const { node, clientOf } = await guardedNode(t, { shop: 'write 1000/s' })
   const [batch, other] = [await clientOf('shop'), await clientOf('shop')]

@@ -95,17 +95,16 @@ test('listings, RENAME and commands on several keys see the keys inside groups',
   t.strictSame(await storedKeysOf('db19'), ['plain', '{ringhold:group}a', '{ringhold:group}b'])
 })
 
-test('FLUSHALL clears a database that groups only if it is selected by its number', async (t) => {
+test('FLUSHALL clears every numbered database, whichever is selected', async (t) => {
   const client = connect(t)
-  const sizes = async () => {
-    const replies = await client.all(...['0', '20', '21'].flatMap((database) => [`SELECT ${database}`, 'DBSIZE']))
-    return replies.filter((reply) => reply !== '+OK')
+  const inEach = (command: string) => client.all(...[0, 15, 16, 31].flatMap((number) => [`SELECT ${number}`, command]))
+  const sizes = async () => (await inEach('DBSIZE')).filter((reply) => reply !== '+OK')
+  for (const flush of ['SELECT 0,FLUSHALL', 'SELECT db20,FLUSHALL', 'MULTI,SELECT 20,FLUSHALL,SELECT 21,EXEC']) {
+    await inEach('SET {a}1 v')
+    t.notOk((await sizes()).includes(0))
+    await client.all(...flush.split(','))
+    t.strictSame(await sizes(), [0, 0, 0, 0], flush)
   }
-  await client.all('SELECT 20', 'SET {a}1 v', 'SELECT 21', 'SET {a}1 v', 'SELECT 0', 'FLUSHALL')
-  await client.all('SELECT db20', 'FLUSHALL', 'SELECT 0', 'SET k v')
-  t.strictSame(await sizes(), [1, 1, 1])
-  await client.all('MULTI', 'SELECT 20', 'FLUSHALL', 'SELECT 21', 'EXEC')
-  t.strictSame(await sizes(), [0, 0, 1])
 })
 
 test('CONFIG GET, INFO and CLIENT LIST show the databases by their numbers', async (t) => {

@@ -26,8 +26,6 @@ export const databases: readonly Database[] = Array.from({ length: databasesMax 
   alwaysGroups: number >= firstGroupingDatabase,
 }))
 export const defaultDatabase = databases[0] as Database
-/** The caches that every `FLUSHALL` clears. Access tokens that may clear only these can run it. */
-const flushedCaches = databases.slice(0, firstGroupingDatabase).map(({ cache }) => cache)
 
 /** The most keys that are requested from the fleet at once. A larger `COUNT` is lowered to it. */
 const pageKeys = 1_000
@@ -58,15 +56,20 @@ export const databaseCommands: readonly RedisCommand[] = [
     name: 'flushall',
     arity: -1,
     access: 'flush',
-    summary: 'Clears the databases 0 to 15, and the selected numbered database.',
+    summary: 'Clears the databases 0 to 15, and each higher one that the client may clear.',
     run: flush,
   },
 ]
 
-/** Returns the caches that a call works on. */
-export function cachesOfCall({ command, cache, database }: Call): readonly string[] {
+/**
+ * Returns the caches that a call works on. `FLUSHALL` always includes the selected numbered database, so that it is
+ * refused rather than leaving the client's own keys.
+ */
+export function cachesOfCall({ command, cache, database, client }: Call): readonly string[] {
   if (command.name !== 'flushall') return [cache]
-  return database.alwaysGroups ? [...flushedCaches, cache] : flushedCaches
+  const isFlushed = (each: Database) =>
+    !each.alwaysGroups || each === database || client.access.allows({ type: 'flush', cache: each.cache })
+  return databases.filter(isFlushed).map((each) => each.cache)
 }
 
 /** Returns the database that a `SELECT` names. Throws Redis' errors for anything else. */
