@@ -87,10 +87,9 @@ fleet: ''
 caches: {}
 
 # Other variables of the nodes, which docs/configuration.md describes: RINGHOLD_CONNECTIONS_PER_ADDRESS,
-# RINGHOLD_CONSOLE_URL, RINGHOLD_HEDGE_AFTER_MS, RINGHOLD_JOIN_TIMEOUT_MS (five minutes in this chart),
-# RINGHOLD_LOG_LEVEL, RINGHOLD_SCRIPTS, RINGHOLD_SLOW_MS, RINGHOLD_LEAVE_TIMEOUT_MS (the pod's grace period follows from
-# it), NODE_OPTIONS, and those below.
-# Example: env: { RINGHOLD_JOIN_TIMEOUT_MS: 600000 }
+# RINGHOLD_CONSOLE_URL, RINGHOLD_HEDGE_AFTER_MS, RINGHOLD_JOIN_TIMEOUT_MS (with it, a rollout goes on after that time
+# although its pods reach no peer), RINGHOLD_LOG_LEVEL, RINGHOLD_SCRIPTS, RINGHOLD_SLOW_MS, RINGHOLD_LEAVE_TIMEOUT_MS
+# (the pod's grace period follows from it), NODE_OPTIONS, and those below.
 # In a cluster whose pods have IPv6 as their only or first address, set RINGHOLD_HOST to '::'.
 # Example: env: { RINGHOLD_HOST: '::', NODE_OPTIONS: --enable-source-maps }
 # If pods have several addresses, RINGHOLD_ADVERTISE_SUBNET chooses the one that they advertise.

@@ -22,7 +22,6 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-  - defaults.yaml
   - stateful-set.yaml
   - services.yaml
   - disruption-budget.yaml

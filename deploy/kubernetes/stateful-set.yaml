@@ -45,11 +45,6 @@ spec:
         - name: node
           image: ringhold-node
           imagePullPolicy: IfNotPresent
-          # defaults.yaml sets RINGHOLD_JOIN_TIMEOUT_MS to 300000. Keep this entry if you patch `envFrom`.
-          envFrom:
-            - configMapRef:
-                name: ringhold-defaults
-                optional: true
           env:
             - name: RINGHOLD_SEEDS
               value: ringhold-peers:7101

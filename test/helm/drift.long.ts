@@ -19,18 +19,6 @@ function manifests(): Objects {
   return new Objects(files.map((file) => read(`deploy/kubernetes/${file}`)).join('\n---\n'))
 }
 
-/** Returns the manifests' specs, with the variables of their ConfigMap in `env`, where the chart has them. */
-function withDefaultsInEnv(objects: Objects): Yaml {
-  const specs = specsOf(objects)
-  const [container] = specs['StatefulSet ringhold'].spec.template.spec.containers
-  const { name } = container.envFrom[0].configMapRef
-  for (const [variable, value] of Object.entries(objects.get('ConfigMap', name).data))
-    container.env[variable] ??= { name: variable, value }
-  delete container.envFrom
-  delete specs[`ConfigMap ${name}`]
-  return specs
-}
-
 function patchedManifests(t: Test, patch: string): Objects {
   const patched = manifests()
   for (const { op, path, value } of parse(patch)) {
@@ -69,13 +57,13 @@ function withoutAdditions(objects: Objects): Yaml {
 }
 
 test('the chart renders the fleet of deploy/kubernetes', async (t) => {
-  t.strictSame(withoutAdditions(await render(plain)), withDefaultsInEnv(manifests()))
+  t.strictSame(withoutAdditions(await render(plain)), specsOf(manifests()))
 })
 
 test('with TLS, the chart renders the fleet of deploy/kubernetes-tls', async (t) => {
   const patched = patchedManifests(t, read('deploy/kubernetes-tls/stateful-set-patch.yaml'))
   const tls = { existingSecret: 'ringhold-tls' }
-  t.strictSame(withoutAdditions(await render({ ...plain, tls })), withDefaultsInEnv(patched))
+  t.strictSame(withoutAdditions(await render({ ...plain, tls })), specsOf(patched))
   const { containers, volumes } = patched.pod.spec
   for (const list of [volumes, containers[0].volumeMounts, containers[0].env])
     t.equal(new Set(list.map(({ name }: Yaml) => name)).size, list.length, 'the patch repeats no name')
@@ -84,17 +72,7 @@ test('with TLS, the chart renders the fleet of deploy/kubernetes-tls', async (t)
 test('the patch for IPv6 in deploy/kubernetes has the effect of the value', async (t) => {
   const [comment = ''] = /^# +patches:\n(# {2}.*\n)+/m.exec(read('deploy/kubernetes/kustomization.yaml')) ?? []
   const patched = patchedManifests(t, parse(comment.replace(/^#/gm, '')).patches[0].patch)
-  t.strictSame(withoutAdditions(await render({ ...plain, env: { RINGHOLD_HOST: '::' } })), withDefaultsInEnv(patched))
-})
-
-test("a user's patch can append the join timeout to the manifests without repeating a variable", async (t) => {
-  const value = { name: 'RINGHOLD_JOIN_TIMEOUT_MS', value: '60000' }
-  const patch = [{ op: 'add', path: '/spec/template/spec/containers/0/env/-', value }]
-  const { env } = patchedManifests(t, JSON.stringify(patch)).pod.spec.containers[0]
-  t.strictSame(
-    env.filter(({ name }: Yaml) => name === value.name),
-    [value],
-  )
+  t.strictSame(withoutAdditions(await render({ ...plain, env: { RINGHOLD_HOST: '::' } })), specsOf(patched))
 })
 
 test('the README names every value', async (t) => {

@@ -147,10 +147,10 @@ test('numbers reach the nodes unchanged, from a file and from --set', async (t) 
   t.equal(objects.pod.spec.containers[0].image, 'ringhold-node:20261230')
 })
 
-test('the join timeout is five minutes, unless the user has set it', async (t) => {
+test('pods have no join timeout, unless the user has set one', async (t) => {
   const valuesIn = ({ pod }: Objects) =>
     pod.spec.containers[0].env.flatMap(({ name, value }: Yaml) => (name === 'RINGHOLD_JOIN_TIMEOUT_MS' ? value : []))
-  t.strictSame(valuesIn(defaults), ['300000'])
+  t.strictSame(valuesIn(defaults), [])
   t.strictSame(valuesIn(await render({ env: { RINGHOLD_JOIN_TIMEOUT_MS: 15_000 } })), ['15000'])
 })
 

@@ -12,7 +12,7 @@ import { waitOptions } from './kubectl.ts'
 import { localImage, name, Release } from './release.ts'
 
 const [, undoWithHelm] = commandsOf('kubernetes.md', 'Undo a stopped rollout')
-/** The failing `helm test` lasts well beyond the default join timeout. */
+/** The failing `helm test` lasts well beyond the default join timeout, which must not apply to a pod. */
 const testSeconds = (2 * configOf({}).joinTimeoutMs) / 1_000
 
 /** Makes the nodes of a chart drop all packets from and to some addresses. The rules end with each pod. */
@@ -59,6 +59,7 @@ test('a rollout of pods that cannot reach the old ones pauses, and undoing it lo
     const print = 'fetch("http://127.0.0.1:7001/readyz").then((reply) => reply.text()).then(console.log)'
     const readiness = await space.run('exec', `${name}-2`, '--container=node', '--', 'node', '--eval', print)
     for (const address of addresses) t.ok(logged.includes(address) && readiness.includes(address), address)
+    t.match(logged, 'It waits without a limit')
     await t.rejects(release.helm('test', name), /failed/, '`helm test` fails')
     t.strictSame(await release.pods('status.containerStatuses[0].ready'), ['true', 'true', 'false'])
     t.strictSame(await release.pods('status.containerStatuses[0].restartCount'), ['0', '0', '0'])
@@ -71,4 +72,28 @@ test('a rollout of pods that cannot reach the old ones pauses, and undoing it lo
   })
   t.comment(`${calls} calls, the slowest took ${slowestMs} ms; the application stalled for up to ${pauseMs} ms`)
   t.strictSame(bad, { failed: 0, failures: [], lost: 0, losses: [] }, 'no call fails, and no entry is lost')
+})
+
+test('a pod that reaches no other starts after the command in its log', async (t) => {
+  const release = new Release('ringhold-lone-pod')
+  const { space, shell } = release
+  t.teardown(() => release.remove())
+  await space.create()
+  await space.run('label', 'namespace', space.name, 'pod-security.kubernetes.io/enforce=privileged', '--overwrite')
+  const chart = join(shell.folder, 'deploy/helm')
+  await release.helm('install', name, chart, '--set', localImage)
+  await release.follow(/export RINGHOLD_TOKEN/)
+  await release.converged(3)
+  const before = await release.pods('metadata.uid')
+  // To the new pod, the hosts of the other two are dead.
+  addFirewall(chart, (await release.pods('status.podIP')).slice(0, 2))
+  await release.helm('upgrade', name, chart, '--reset-then-reuse-values')
+  const command = async () => /for ip in .*?; done/.exec(await space.run('logs', `${name}-2`, '--container=node'))?.[0]
+  await shell.run(await until(command, 'the new pod logs the command', waitOptions))
+  await release.converged(3)
+  t.strictSame(
+    (await release.pods('metadata.uid')).filter((uid) => before.includes(uid)),
+    [],
+  )
+  t.strictSame(await release.pods('status.containerStatuses[0].restartCount'), ['0', '0', '0'])
 })

@@ -144,6 +144,11 @@ export class Machine {
     ip(...this.addresses.map((_, at) => `link set ${this.#id}-${at} nomaster`))
   }
 
+  /** Loses all packets that this machine sends to the addresses of another one, as a firewall that drops them would. */
+  block({ addresses }: Machine): void {
+    ip(...addresses.map((address) => `-n ${this.#id} neighbour replace ${address} lladdr 02:00:00:00:00:01 dev eth0`))
+  }
+
   /** Repeats a health check until it resolves. Rejects with the log if the time is up, or the main program has ended. */
   async untilHealthy(check: () => Promise<unknown>, wait: { everyMs: number; withinMs: number }): Promise<void> {
     await until(() => !this.isRunning || check().then(() => true), `${this.hostname} is healthy`, wait).catch(

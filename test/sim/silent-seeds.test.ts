@@ -7,11 +7,14 @@ const seeds = [urlOf('peers')]
 const joinTimeoutMs = 15_000
 const { aloneAfterMs } = defaultSettings
 
-function startBeside(routes: Record<string, Route>) {
+const pod = { seeds, waitingPod: { namespace: 'cache' } }
+const longMs = 15 * 60_000
+
+function startBeside(routes: Record<string, Route>, options = { seeds }) {
   const fleet = new SimFleet({ seed: 1 })
   fleet.names.set('peers', ['new', ...Object.keys(routes)])
   for (const [host, route] of Object.entries(routes)) fleet.routes.set(urlOf(host), route)
-  const node = fleet.start('new', { seeds })
+  const node = fleet.start('new', options)
   /** Returns the time at which the node is ready, in whole seconds. */
   const readyAtMs = () => {
     fleet.msUntil(() => node.readiness === 'yes', 60_000)
@@ -77,4 +80,78 @@ test('an unready node with another secret is not silent', async (t) => {
   const node = fleet.start('new', { seeds })
   fleet.run(aloneAfterMs + 200)
   t.equal(node.readiness, 'yes')
+})
+
+test('a pod starts alone at the usual time if no seed is silent', async (t) => {
+  const rows: Record<string, Route>[] = [{}, { old: 'refused' }, { localhost: 'silent' }]
+  for (const routes of rows) t.equal(startBeside(routes, pod).readyAtMs(), aloneAfterMs, JSON.stringify(routes))
+  for (const [addresses, expectedMs] of [
+    [[], aloneAfterMs],
+    [['old'], joinTimeoutMs],
+  ] as const) {
+    const fleet = new SimFleet({ seed: 1 })
+    fleet.names.set('peers', [...addresses])
+    fleet.routes.set(urlOf('old'), 'refused')
+    const node = fleet.start('new', pod)
+    fleet.msUntil(() => node.readiness === 'yes', 60_000)
+    t.equal(Math.floor(fleet.now / 1_000) * 1_000, expectedMs, `the name lists [${addresses}]`)
+  }
+})
+
+test('a pod waits for silent seeds without a limit, and starts when the dead pods are removed', async (t) => {
+  const { fleet, node } = startBeside({ dead: 'silent', off: 'silent', gone: 'refused' }, pod)
+  fleet.run(longMs)
+  t.equal(node.readiness, 'joining')
+  t.equal(node.logged('warn').length, longMs / 60_000, 'it warns once a minute')
+  const command = 'kubectl --namespace cache delete pod --force --field-selector status.podIP=$ip'
+  t.ok(node.membership.obstacle?.endsWith(`: for ip in dead off; do ${command}; done`))
+  fleet.names.set('peers', ['new', 'off'])
+  fleet.run(60_000)
+  t.equal(node.readiness, 'joining', 'one silent address is enough')
+  fleet.names.set('peers', ['new'])
+  t.ok(fleet.msUntil(() => node.readiness === 'yes', 1_000))
+})
+
+test('a pod waits while its lookup fails, whatever an earlier one has returned', async (t) => {
+  for (const workedMs of [0, 1_000]) {
+    const fleet = new SimFleet({ seed: 1 })
+    fleet.names.set('peers', workedMs > 0 ? ['new'] : undefined)
+    const node = fleet.start('new', pod)
+    fleet.run(workedMs)
+    fleet.names.set('peers', undefined)
+    fleet.run(longMs)
+    t.equal(node.readiness, 'joining')
+    t.match(node.membership.obstacle, 'because the DNS lookup of peers fails')
+    t.notMatch(node.membership.obstacle, /kubectl/)
+    fleet.names.set('peers', ['new'])
+    t.ok(fleet.msUntil(() => node.readiness === 'yes', 2_000))
+  }
+})
+
+test('a pod that has waited for long joins the fleet without having been alone', async (t) => {
+  const fleet = new SimFleet({ seed: 1 })
+  const old = ['old-1', 'old-2']
+  fleet.names.set('peers', old)
+  for (const name of old) fleet.start(name, pod)
+  t.ok(fleet.msUntil(() => fleet.agreed(old), 3_000))
+  fleet.cut(old, ['new'])
+  fleet.names.set('peers', undefined)
+  const node = fleet.start('new', pod)
+  fleet.run(60_000)
+  fleet.names.set('peers', [...old, 'new'])
+  fleet.run(longMs)
+  t.equal(node.readiness, 'joining')
+  fleet.heal()
+  t.ok(fleet.msUntil(() => fleet.agreed([...old, 'new']), 3_000))
+  t.equal(node.happened('found-fleet').length, 1)
+})
+
+test('two pods that return from an outage start, although the third stays silent', async (t) => {
+  for (const apartMs of [0, 60_000]) {
+    const { fleet } = startBeside({ dead: 'silent', second: 'silent' }, pod)
+    fleet.run(apartMs)
+    fleet.routes.delete(urlOf('second'))
+    fleet.start('second', pod)
+    t.ok(fleet.msUntil(() => fleet.agreed(['new', 'second']), 5_000))
+  }
 })

@@ -102,10 +102,6 @@ spec:
             - name: RINGHOLD_TLS_OPTIONAL
               value: '1'
             {{- end }}
-            {{- if not (hasKey .Values.env "RINGHOLD_JOIN_TIMEOUT_MS") }}
-            - name: RINGHOLD_JOIN_TIMEOUT_MS
-              value: '300000'
-            {{- end }}
             {{- range $variable, $value := .Values.env }}
             - name: {{ $variable }}
               value: {{ include "ringhold.string" $value | quote }}

@@ -47,3 +47,11 @@ test('a pod of the chart serves a backup for 120 s of its leave, and then still 
     await node.cut()
   }
 })
+
+test('a pod waits for silent seeds without a limit, unless it has a join timeout', async (t) => {
+  const pod = { KUBERNETES_SERVICE_HOST: '10.96.0.1' }
+  t.strictSame(configOf({ ...pod, POD_NAMESPACE: 'cache' }).waitingPod, { namespace: 'cache' })
+  t.strictSame(configOf({ ...pod, RINGHOLD_JOIN_TIMEOUT_MS: '' }).waitingPod, { namespace: undefined })
+  t.equal(configOf({ ...pod, RINGHOLD_JOIN_TIMEOUT_MS: '15000' }).waitingPod, undefined)
+  t.equal(configOf({ POD_NAMESPACE: 'cache' }).waitingPod, undefined)
+})

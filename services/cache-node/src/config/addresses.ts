@@ -6,15 +6,13 @@ import type { FastifyBaseLogger } from 'fastify'
 import { addressesOf } from '../net/reachability.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
 import type { NodeConfig } from './config.ts'
+import { isPod } from './container.ts'
 import { isLocalHost } from './machine.ts'
 import { type ListenAddress, listenFailure } from './start-failures.ts'
 import { addressesIn } from './subnet.ts'
 import { wildcards } from './values.ts'
 
 const loopback = /^(127\.|::1$)/
-
-/** Whether the process runs in a Kubernetes pod, whose host name resolves only inside the pod itself. */
-const isPod = process.env.KUBERNETES_SERVICE_HOST !== undefined
 
 /**
  * Returns the host from which the node derives the URLs that are not configured: its address in `advertiseSubnet` if
@@ -78,8 +76,9 @@ function addressOf(url: string): string {
   return new URL(url).hostname.replace(/^\[|\]$/g, '')
 }
 
+/** A pod's host name resolves only inside the pod itself. */
 async function ownHost(wildcard: string): Promise<string> {
-  const addresses = isPod ? await addressesOf(hostname()) : undefined
+  const addresses = isPod(process.env) ? await addressesOf(hostname()) : undefined
   return podAddressAmong(addresses ?? [], wildcard) ?? hostname()
 }
 
@@ -139,7 +138,7 @@ export class AdvertisedNames {
 
   async #warningOf({ variable, url }: Advertised): Promise<string | undefined> {
     const host = new URL(url).hostname
-    const isOwnNameOfPod = isPod && host === hostname()
+    const isOwnNameOfPod = isPod(process.env) && host === hostname()
     if (!isOwnNameOfPod && (await this.#lookUp(host))?.length !== 0) return undefined
     return `other machines cannot resolve the advertised host name ${host}: set ${variable} to a URL with a reachable name or IP address, or set RINGHOLD_ADVERTISE_SUBNET to the network's range`
   }

@@ -12,7 +12,7 @@ import { bytesMaxMin } from '../store/byte-store.ts'
 import type { Caches } from './caches.ts'
 import { cachesOf } from './caches-variable.ts'
 import type { CertificateFiles } from './certificates.ts'
-import { autoMemoryBytes, containerLimit, withParentLimits } from './container.ts'
+import { autoMemoryBytes, containerLimit, isPod, withParentLimits } from './container.ts'
 import { credentialAsPathIn, tokensFileAsTokenIn } from './credential-paths.ts'
 import { isNodeVariable } from './foreign-variables.ts'
 import { checkSubnet } from './subnet.ts'
@@ -184,7 +184,8 @@ export const variables = Type.Object({
     minimum: 0,
     maximum: 600_000,
     default: 15_000,
-    description: 'How long to try the seeds before starting as a single-node fleet, in milliseconds',
+    description:
+      'How long to try the seeds before starting as a single-node fleet, in milliseconds. Unless it is set, a Kubernetes pod waits without a limit while a seed is silent or its lookup fails',
   }),
   RINGHOLD_LEAVE_TIMEOUT_MS: Type.Integer({
     minimum: 0,
@@ -284,6 +285,8 @@ export interface NodeConfig {
   readonly consoleUrl: string | undefined
   readonly logLevel: 'trace' | 'debug' | 'info' | 'warn' | 'error' | 'fatal' | 'silent'
   readonly joinTimeoutMs: number
+  /** Set in a pod without RINGHOLD_JOIN_TIMEOUT_MS, where a silent seed or a failed lookup suspends that timeout. */
+  readonly waitingPod?: { readonly namespace: string | undefined }
   readonly leaveTimeoutMs: number
   /** Whether progress of the handover restarts the leave timeout. Default: true, unless `leaveTimeoutMs` is given. */
   readonly extendsLeave?: boolean
@@ -317,6 +320,7 @@ export function configWithin(environment: NodeJS.ProcessEnv, limitBytes = contai
     throw badConfig(
       `RINGHOLD_JOIN_TIMEOUT_MS=${joinTimeoutMs} would start this node alone before its seeds can answer; use at least 100`,
     )
+  const waitsForSilentSeeds = isPod(environment) && given.RINGHOLD_JOIN_TIMEOUT_MS === undefined
   const { RINGHOLD_ADVERTISE_SUBNET: advertiseSubnet } = values
   if (advertiseSubnet !== undefined) checkSubnet(advertiseSubnet, values.RINGHOLD_HOST)
   const { warnings = [], ...caches } = cachesOf(values.RINGHOLD_CACHES)
@@ -349,6 +353,7 @@ export function configWithin(environment: NodeJS.ProcessEnv, limitBytes = contai
     consoleUrl: baseUrl('RINGHOLD_CONSOLE_URL', values.RINGHOLD_CONSOLE_URL),
     logLevel: values.RINGHOLD_LOG_LEVEL,
     joinTimeoutMs,
+    ...(waitsForSilentSeeds && { waitingPod: { namespace: environment.POD_NAMESPACE || undefined } }),
     leaveTimeoutMs: extendsLeave ? values.RINGHOLD_LEAVE_WAIT_MS : values.RINGHOLD_LEAVE_TIMEOUT_MS,
     leaveWaitMs: values.RINGHOLD_LEAVE_WAIT_MS,
     extendsLeave,

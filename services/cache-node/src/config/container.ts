@@ -84,3 +84,8 @@ function mebibytes(bytes: number): string {
 export function serviceVariables(environment: NodeJS.ProcessEnv): string[] {
   return Object.keys(environment).filter((name) => isServiceVariable(name, environment[name]))
 }
+
+/** Returns whether these are the variables of a process in a Kubernetes pod. */
+export function isPod(environment: NodeJS.ProcessEnv): boolean {
+  return environment.KUBERNETES_SERVICE_HOST !== undefined
+}

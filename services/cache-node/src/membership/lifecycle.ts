@@ -103,6 +103,10 @@ export class Lifecycle {
     return this.#isStopped
   }
 
+  get hasEntered(): boolean {
+    return this.#hasEntered
+  }
+
   /** Whether the phase lets the node serve commands. A pause can still forbid it (see fence.ts). */
   get readiness(): 'yes' | 'joining' | 'fenced' {
     if (this.#isStopped || this.phase === 'left') return 'fenced'

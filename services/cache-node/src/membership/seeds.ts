@@ -54,6 +54,13 @@ export interface SeedRejection extends Refusal {
   readonly at: number
 }
 
+export interface SeedSilence {
+  /** The addresses on other machines that have neither answered nor refused. */
+  readonly urls: readonly string[]
+  /** The host names whose latest lookup has failed. */
+  readonly hosts: readonly string[]
+}
+
 export class Seeds {
   readonly #core: MembershipCore
   readonly #pushPull: PushPull
@@ -201,13 +208,11 @@ export class Seeds {
     return this.#names.every(isEmptyOrOurs) && this.#silentUrls.length === 0
   }
 
-  /** Names the silent addresses and the failed lookups, which may hide a running fleet. Undefined if there are none. */
-  get silence(): string | undefined {
-    const silent = this.#silentUrls
+  /** The silent addresses and the failed lookups, which may hide a running fleet. Undefined if there are none. */
+  get silence(): SeedSilence | undefined {
+    const urls = this.#silentUrls
     const hosts = new Set(this.#names.filter(({ isResolved }) => !isResolved).map(({ host }) => host))
-    const causes = [...hosts].map((host) => `the DNS lookup of ${host} fails`)
-    if (silent.length > 0) causes.push(`there is no response from ${silent.join(', ')}`)
-    return causes.length > 0 ? causes.join(', and ') : undefined
+    return urls.length + hosts.size > 0 ? { urls, hosts: [...hosts] } : undefined
   }
 
   get #silentUrls(): string[] {
