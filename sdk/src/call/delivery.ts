@@ -246,7 +246,7 @@ export abstract class Delivery<Parts extends DeliveryParts = DeliveryParts> impl
   protected servedBy(endpoint: Endpoint): void {
     const { availability, budget } = this.parts
     this.#endpoint = endpoint
-    if (endpoint.breaker.failures > 0) endpoint.breaker.succeeded()
+    endpoint.served()
     availability.served()
     if (budget.tokens < tokensMax) budget.succeeded()
   }

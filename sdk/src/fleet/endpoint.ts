@@ -21,6 +21,7 @@ export class Endpoint {
   failures = 0
   /** When the node last answered a call, as the `tickedMs` of the client's deadlines. */
   answeredMs = Number.NEGATIVE_INFINITY
+  /** Why the latest attempt failed. Undefined if it timed out, or if the node has recovered since. */
   lastError: RingholdError | undefined = undefined
   /** Whether the address may lead to any member, so that commands must let that member forward them. */
   forwards: boolean
@@ -48,6 +49,18 @@ export class Endpoint {
     this.name = name
     this.#isShared = names.length > 1
     this.#update()
+  }
+
+  /** Records that the node has answered a command. */
+  served(): void {
+    this.breaker.succeeded()
+    this.lastError = undefined
+  }
+
+  /** Records an answer that the node also gives while it is not ready, such as its topology. */
+  responded(): void {
+    this.breaker.succeeded()
+    if (this.lastError?.code !== 'RINGHOLD_NOT_READY') this.lastError = undefined
   }
 
   /** Records that a node of the client's fleet has answered at this address. */

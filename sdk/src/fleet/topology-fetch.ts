@@ -143,7 +143,7 @@ async function fetchFrom(
   if (signal.aborted) return 'responded too late'
   if (answer.reply === undefined) {
     if (etag === undefined) return 'responded with 304 to an unconditional request'
-    endpoint.breaker.succeeded()
+    endpoint.responded()
     fleet.setForeign(url, false)
     return { source: { url, etag }, problems: [] }
   }
@@ -155,7 +155,7 @@ async function fetchFrom(
     const other = topology.fleet === own ? `another fleet named ${own}` : `fleet ${topology.fleet}, not ${own}`
     return new RingholdError('RINGHOLD_OTHER_FLEET', { detail: `${topology.node} belongs to ${other}` })
   }
-  endpoint.breaker.succeeded()
+  endpoint.responded()
   try {
     const problems = fleet.adopt(topology)
     fleet.setForeign(url, false)
