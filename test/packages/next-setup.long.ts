@@ -1,10 +1,11 @@
 /** Tests the setups of `withRinghold` that have no counterpart with the cache of Next.js. */
-import { cp, rm, writeFile } from 'node:fs/promises'
+import { cp, readFile, rm, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { createTestFleet } from '#node/testing/test-fleet.js'
 import { Ringhold } from '#sdk/index.js'
 import { until } from '#support/until.ts'
 import root, { type Test, test } from '#tap'
+import { root as repository } from '../lockfiles/projects.ts'
 import { FreshFolder } from './fresh-folder.ts'
 import { checksOf, type NextServer, polling } from './next-server.ts'
 import { Shop } from './next-shop.ts'
@@ -59,6 +60,10 @@ test('standalone servers share pages, data and invalidations only under the same
 
   await alone.request('/invalidate?tag=headline')
   await checksOf(t, () => [alone]).becomes('/', 'public c')
+  const marking = await shop.start('the same image without a fleet, which marks a tag as stale', { RINGHOLD_NODES: '' })
+  await checksOf(t, () => [marking]).shows('/', 'public a')
+  await marking.request('/invalidate?tag=headline&profile=max')
+  await checksOf(t, () => [marking]).becomes('/', 'public c')
   t.match(alone.log().match(/^.*ringhold.*$/gim), { length: 1, 0: /RINGHOLD_NODES is not set/ })
 })
 
@@ -127,6 +132,23 @@ test('a site stays current if builds are copied over each other, and `next dev` 
     await server.stop()
   })
 
+  await t.test('a server without RINGHOLD_NODES applies its own invalidations', { timeout }, async (t) => {
+    const release = join(project, 'release-b')
+    const folders = { start: release, standalone: join(release, '.next/standalone', basename(folder)) }
+    for (const mode of ['start', 'standalone'] as const) {
+      for (const query of ['tag=menu', 'tag=menu&profile=max', 'path=/']) {
+        const server = await start(mode, folders[mode], { RINGHOLD_NODES: '' })
+        const { shows, becomes } = checksOf(t, () => [server])
+        content.text = 'changed'
+        await shows('/', 'b')
+        await server.request(`/invalidate?${query}`)
+        await becomes('/', 'changed')
+        await shows('/', 'changed')
+        await server.stop()
+      }
+    }
+  })
+
   await t.test('only a production server with RINGHOLD_NODES and without a name ends', { timeout }, async (t) => {
     const release = join(project, 'release-b')
     const folders = { dev: folder, start: release, standalone: join(release, '.next/standalone', basename(folder)) }
@@ -145,6 +167,28 @@ test('a site stays current if builds are copied over each other, and `next dev` 
       }
     }
   })
+})
+
+test('a site works if its instrumentation traces, and its middleware imports every entry point', {
+  timeout,
+}, async (t) => {
+  const { path: project } = await FreshFolder.with(t, 'next-site')
+  const { folder, build, start } = await smallSite(t, project, 'edge')
+  const { exports } = JSON.parse(await readFile(join(project, 'node_modules/@ringhold/sdk/package.json'), 'utf8'))
+  const paths = Object.keys(exports).filter((path) => !/internal|package\.json/.test(path))
+  const imports = paths.map((path, at) => `import * as entry${at} from '@ringhold/sdk${path.slice(1)}'\n`)
+  const loaded = `[${paths.map((_, at) => `entry${at}`)}].filter((entry) => Object.values(entry).length > 0).length`
+  const middleware = `export const middleware = ({ url }) =>
+    url.endsWith('/edge') ? new Response(\`<p>\${process.env.NEXT_RUNTIME} \${${loaded}}</p>\`) : undefined`
+  await writeFile(join(folder, 'middleware.js'), imports.join('') + middleware)
+  await cp(join(repository, 'node_modules/@opentelemetry/api'), join(project, 'node_modules/@opentelemetry/api'), {
+    recursive: true,
+  })
+  await build()
+  const server = await start('start')
+  const { shows } = checksOf(t, () => [server])
+  await shows('/', 'built')
+  await shows('/edge', `edge ${paths.length}`)
 })
 
 const year = 31_536_000

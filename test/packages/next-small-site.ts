@@ -11,7 +11,7 @@ import { root } from '../lockfiles/projects.ts'
 import { type NextServer, nextIn, spawnNext, startServer } from './next-server.ts'
 
 /** Creates the site in a new folder below `project`, in which Next.js and the SDK are installed. */
-export async function smallSite(t: Test, project: string, name: 'copied' | 'locales' | 'shells') {
+export async function smallSite(t: Test, project: string, name: 'copied' | 'edge' | 'locales' | 'shells') {
   const folder = await mkdtemp(join(project, `${name}-`))
   const sources = {
     'test/packages/next-site/small/common': '.',

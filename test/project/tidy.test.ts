@@ -166,8 +166,9 @@ function internalApiUses(source: ts.SourceFile): string[] {
 
 /** These files repeat public names on purpose. */
 const repeatsPublicNames = new Set([
-  // It replaces the client in edge runtimes.
+  // They replace the client and the adapters in edge runtimes.
   'sdk/src/adapters/edge.ts',
+  'sdk/src/adapters/edge-adapters.ts',
   // Its `ringholdDriver` is for another library than that of bentocache.ts.
   'sdk/src/adapters/unstorage.ts',
   // It declares the public type of the class `Cache`.

@@ -1,0 +1,5 @@
+import { startTracing } from '@ringhold/sdk/opentelemetry'
+
+export function register() {
+  startTracing()
+}

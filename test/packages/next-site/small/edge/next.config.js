@@ -1,0 +1,4 @@
+import { withRinghold } from '@ringhold/sdk/next'
+import { base } from './base.js'
+
+export default withRinghold(base)
