@@ -12,6 +12,7 @@ export async function purgePage(path: string) {
   const nameOf = (each: string) => decodeURI(each).replace(/\W/g, '').slice(0, 16) || 'index'
   const names = [path, `${path}/_payload.json`].map((each) => `:${nameOf(each)}.`)
   const storage = useStorage('cache')
-  for (const key of await storage.getKeys('nitro:routes'))
-    if (names.some((name) => key.includes(name))) await storage.removeItem(key)
+  // The keys of pages start with `nitro:routes:` in Nitro 2, and with `nitrorouterules.` in Nitro 3.
+  for (const key of await storage.getKeys())
+    if (/^nitro:?route/.test(key) && names.some((name) => key.includes(name))) await storage.removeItem(key)
 }

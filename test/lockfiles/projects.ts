@@ -32,6 +32,7 @@ export const npmProjects = {
   'next-site': { folder: 'test/packages/next-site', workspaces: [sdk] },
   nitro: { folder: 'test/packages/nitro', workspaces: [sdk] },
   nuxt: { folder: 'test/packages/nuxt', workspaces: [sdk] },
+  'nuxt-nitro-3': { folder: 'test/packages/nuxt-nitro-3', workspaces: [sdk] },
   opentelemetry: { folder: 'test/packages/opentelemetry', workspaces: [sdk] },
   recipes: { folder: 'test/packages/recipes', workspaces: [sdk] },
   'redis-clients': { folder: 'test/redis/clients', workspaces: [] },
