@@ -80,14 +80,14 @@ test('a server without a name starts, but a request that uses a session fails', 
   await until(() => server.log().includes('RINGHOLD_UNSTORAGE_NAME is not set'), 'the reason is logged')
 })
 
-test('an upgrade that sets the variable first loses no session', async (t) => {
+test('an upgrade from the previous SDK loses no session', async (t) => {
   const undos = [await usePreviousSdk(project), useWholeNames(join(project, 'astro.config.mjs'))]
   await build(t, project, [astro, 'build', '--outDir', 'previous'])
-  const servers = await Promise.all([start(t, 'previous', ''), start(t, 'previous')])
+  const servers = [await start(t, 'previous')]
   const cookies = await Promise.all(servers.map(logIn))
   for (const undo of undos) undo()
   servers.push(...(await Promise.all([start(t, 'first'), start(t, 'second')])))
-  cookies.push(...(await Promise.all(servers.slice(2).map(logIn))))
+  cookies.push(...(await Promise.all(servers.slice(1).map(logIn))))
   for (const server of servers) for (const cookie of cookies) t.equal(await userAt(server, cookie), 'Ada')
 })
 

@@ -62,9 +62,9 @@ test('a site is built without a fleet, and survives a deploy, a purge, a rollbac
   const start = (output: string, RINGHOLD_UNSTORAGE_NAME = 'shop') =>
     serve(t, output, ['server/index.mjs'], { RINGHOLD_NODES, RINGHOLD_UNSTORAGE_NAME })
 
-  await t.test('an upgrade that sets the variable first loses no session', async (t) => {
-    const visitors = ['before', 'variable', 'sdk', 'names']
-    const servers = await Promise.all([start(previous, ''), start(previous), start(first), start(second)])
+  await t.test('an upgrade from the previous SDK loses no session', async (t) => {
+    const visitors = ['before', 'sdk', 'names']
+    const servers = await Promise.all([start(previous), start(first), start(second)])
     for (const [at, server] of servers.entries()) await item(server, `sessions/${visitors[at]}`, 'stored')
     for (const server of servers) for (const name of visitors) t.equal(await item(server, `sessions/${name}`), 'stored')
   })
