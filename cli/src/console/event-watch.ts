@@ -2,6 +2,7 @@
 import { followEvents, type RequestOptions } from '../fleet/node-api.ts'
 import { byName, type Survey } from '../fleet/survey.ts'
 import { type FleetIdentity, isSameFleet, type Target } from '../fleet/target.ts'
+import { DeathWatch } from './death-watch.ts'
 import { type EventReport, FleetHistory, type HistoryLine, roughDurationText } from './fleet-history.ts'
 
 /** Timeout for opening a stream. */
@@ -16,14 +17,10 @@ export interface FleetEvents {
 }
 
 export class EventWatch {
+  readonly deaths = new DeathWatch()
   readonly #history = new FleetHistory()
   readonly #streams = new Map<string, AbortController>()
   readonly #reporters = new Set<string>()
-  /** The latest state of each member that any node has reported, with the time of its arrival. */
-  readonly #verdicts = new Map<
-    string,
-    { readonly incarnation: number; readonly isDead: boolean; readonly at: number }
-  >()
   #identity: FleetIdentity | undefined
   #era = 0
   /** While no node responds, the time since when, in milliseconds since the Unix epoch. */
@@ -38,11 +35,6 @@ export class EventWatch {
     return { lines: this.#history.lines, reporters: [...this.#reporters].sort(byName) }
   }
 
-  /** Returns the members that are dead according to a report that has arrived since a time of `performance.now()`. */
-  deathsSince(time: number): string[] {
-    return [...this.#verdicts].filter(([, { isDead, at }]) => isDead && at >= time).map(([name]) => name)
-  }
-
   /** Opens a stream to each responding member that has none. A new stream repeats the events that were missed. */
   follow({ identity, members }: Survey, options: RequestOptions): void {
     if (this.#lostAt !== undefined) {
@@ -54,7 +46,7 @@ export class EventWatch {
     if (identity.fleetIds?.length) {
       if (this.#identity && !isSameFleet(this.#identity, identity)) {
         this.#era++
-        this.#verdicts.clear()
+        this.deaths.keep([])
       }
       this.#identity = identity
     }
@@ -64,7 +56,7 @@ export class EventWatch {
     this.#keepStreams(responding.map(({ name }) => name))
     const names = members.map(({ name }) => name)
     this.#history.keepReporters(names)
-    for (const name of this.#verdicts.keys()) if (!names.includes(name)) this.#verdicts.delete(name)
+    this.deaths.keep(names)
     for (const { name, target } of responding) if (!this.#streams.has(name)) void this.#open(name, target, options)
   }
 
@@ -81,17 +73,6 @@ export class EventWatch {
     this.#keepStreams([])
   }
 
-  #take(report: EventReport, era: number): void {
-    this.#history.add(report, era)
-    if (report.type !== 'member') return
-    const { name, incarnation, status } = report
-    const known = this.#verdicts.get(name)
-    const isDead = status === 'dead'
-    const isNewer =
-      !known || incarnation > known.incarnation || (incarnation === known.incarnation && isDead && !known.isDead)
-    if (isNewer) this.#verdicts.set(name, { incarnation, isDead, at: performance.now() })
-  }
-
   #keepStreams(names: readonly string[]): void {
     for (const [name, stream] of this.#streams) if (!names.includes(name)) stream.abort()
     for (const name of this.#reporters) if (!names.includes(name)) this.#reporters.delete(name)
@@ -102,11 +83,13 @@ export class EventWatch {
     const era = this.#era
     this.#streams.set(name, stream)
     try {
-      for await (const report of await followEvents(target, { ...options, timeoutMs, signal: stream.signal })) {
+      for await (const event of await followEvents(target, { ...options, timeoutMs, signal: stream.signal })) {
+        const report = event as unknown as EventReport
         // A load balancer may lead to another node, whose events are then read twice or out of order.
         if (report.node !== name) break
         this.#reporters.add(name)
-        this.#take(report as unknown as EventReport, era)
+        this.#history.add(report, era)
+        this.deaths.add(report, performance.now())
       }
     } catch {
       // The next poll opens the stream again, if the node responds.

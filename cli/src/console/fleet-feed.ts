@@ -185,7 +185,7 @@ export class FleetFeed {
     if (!this.#isWatched && !this.#isWorking) this.#schedule(0)
     this.#readAt = performance.now()
     // A poll waits for a silent node, so the events are the first to report its death.
-    const picture = this.#last.picture && withDeaths(this.#last.picture, this.#events.deathsSince(this.#lastStartedAt))
+    const picture = this.#last.picture && withDeaths(this.#last.picture, this.#events.deaths.since(this.#lastStartedAt))
     return { ...this.#last, ...(picture && { picture }), samples: this.#samples.filter(({ at }) => at > after) }
   }
 
