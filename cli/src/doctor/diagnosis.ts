@@ -1,13 +1,6 @@
 /** The checks of `ringhold doctor`: pure functions that turn the nodes' responses into findings with advice. */
-import {
-  longWaitMs,
-  type NoticeName,
-  noticeNames,
-  operationNotices,
-  queueAdvice,
-  queueNames,
-} from '@ringhold/cache-node/internal/settings'
-import { messageBytesMax, type Topology } from '@ringhold/sdk/internal/protocol'
+import { longWaitMs, type NoticeName, noticeNames, operationNotices } from '@ringhold/cache-node/internal/settings'
+import type { Topology } from '@ringhold/sdk/internal/protocol'
 import { lacksTls, noTlsCure } from '../fleet/address-notes.ts'
 import { agreementOf } from '../fleet/agreement.ts'
 import type { NodeHealth, NodeStats } from '../fleet/node-api.ts'
@@ -22,7 +15,7 @@ import { keyspaceAdvice, keyspaceSubscriptionsOf } from './keyspace.ts'
 import { largeCollectionAdvice, largeCollectionsOf } from './large-collections.ts'
 import { nodeReports } from './node-reports.ts'
 import { oversizedKeysOf } from './oversized-keys.ts'
-import { refusedCommandsOf } from './refused-commands.ts'
+import { denials, refusals, scriptLimits } from './refusals.ts'
 import { isSerious, risksOf } from './risks.ts'
 import { survivalOf } from './survival.ts'
 
@@ -68,8 +61,6 @@ const memoryShareMax = 0.9
 const warmUpMs = 30_000
 /** A ready node may be off the ring for this long, because some platforms publish its address only after readiness. */
 const offRingGraceMs = 60_000
-/** The name under which nodes count the scripts that exceeded a limit, among the refused commands. */
-const scriptLimit = 'script:limit'
 /** A finding names this many keys, and counts the others. */
 const namedKeysMax = 3
 
@@ -90,10 +81,10 @@ export function diagnose(evidence: Evidence): Finding[] {
     ...load(evidence),
     ...memoryWaits(evidence),
     ...failedAssertions(evidence),
-    ...refusals(evidence),
-    ...denials(evidence),
+    ...refusals(evidence.stats),
+    ...denials(evidence.stats),
     ...nodeReports(evidence.stats),
-    ...scriptLimits(evidence),
+    ...scriptLimits(evidence.stats),
     ...oversizedWrites(evidence),
     ...keyspaceNotifications(evidence),
     ...noticeNames.flatMap((name) => operationNotice(name, evidence)),
@@ -290,46 +281,6 @@ function load({ stats }: Evidence): Finding[] {
   })
 }
 
-function refusals({ stats }: Evidence): Finding[] {
-  const unsupportedOf = (nodes: NodeStats[]) =>
-    refusedCommandsOf(nodes).filter(({ command }) => command !== scriptLimit)
-  const refusing = [...stats].filter(([, each]) => unsupportedOf([each]).length > 0)
-  if (refusing.length === 0) return []
-  const counts = unsupportedOf([...stats.values()]).map(
-    ({ command, count }) => `${printable(command)} (${countText(count)})`,
-  )
-  const text = `unsupported Redis commands or scripts were refused since the nodes started: ${counts.join(', ')}`
-  const advice =
-    'A library may hide these errors, and then fail to cache, invalidate or limit. To find the client, search the logs of the nodes for "refused a Redis command".'
-  const hasQueues = unsupportedOf([...stats.values()]).some(({ command }) => queueNames.has(command))
-  const queues = hasQueues ? `${queueAdvice} ` : ''
-  const needsGroups = refusing.some(([, each]) => each.refusedCommands?.['script:hash-tag'])
-  const remedy = needsGroups
-    ? ' To allow scripts on keys with one hash tag, move the application to one of the Redis databases 16 to 31, for example with /16 at the end of its Redis URL.'
-    : ''
-  const watching = refusing.some(
-    ([, { refusedCommands: counted }]) => counted?.['watch:keys'] || counted?.['watch:exec'],
-  )
-    ? ' WATCH and its transaction must use one key, or keys with one hash tag in one of the Redis databases 16 to 31.'
-    : ''
-  const publishing = refusing.some(([, each]) => each.refusedCommands?.['publish:size'])
-    ? ` publish:size counts messages that exceed the fixed limit of ${bytesText(messageBytesMax)}. Store such a value under a key, and publish the key.`
-    : ''
-  return [notice('commands-refused', namesOf(refusing), text, queues + advice + remedy + watching + publishing)]
-}
-
-/** Denials stay a notice with `--strict`, because an application's tests may provoke them on purpose. */
-function denials({ stats }: Evidence): Finding[] {
-  const denying = [...stats].filter(([, { deniedCommands = {} }]) => Object.keys(deniedCommands).length > 0)
-  if (denying.length === 0) return []
-  const counts = refusedCommandsOf(denying.map(([, { deniedCommands = {} }]) => ({ refusedCommands: deniedCommands })))
-  const list = counts.map(({ command, count }) => `${printable(command)} (${countText(count)})`).join(', ')
-  const text = `valid access tokens were denied commands since the nodes started: ${list}`
-  const advice =
-    'A library may hide these errors, and then fail to cache or invalidate. To find the access token, search the logs of the nodes for "RINGHOLD_FORBIDDEN". If it needs the permission, add that in the file RINGHOLD_TOKENS.'
-  return [notice('commands-denied', namesOf(denying), text, advice)]
-}
-
 /** The likely cause of a long wait in each memory account. */
 const memoryAdvice: Readonly<Record<string, string>> = {
   input:
@@ -359,15 +310,6 @@ function failedAssertions({ stats }: Evidence): Finding[] {
   const text = `an internal check has failed on ${namesOf(failing).join(', ')}, which indicates a bug in Ringhold`
   const advice = 'Search the logs for "an assertion failed", and report those lines. Then restart each of these nodes.'
   return [problem('failed-assertions', namesOf(failing), text, advice)]
-}
-
-function scriptLimits({ stats }: Evidence): Finding[] {
-  const counts = [...stats].map(([name, { refusedCommands }]) => [name, refusedCommands?.[scriptLimit] ?? 0] as const)
-  const total = counts.reduce((sum, [, count]) => sum + count, 0)
-  if (total === 0) return []
-  const text = `${plural(total, 'call')} of Lua scripts exceeded a limit since the nodes started`
-  const advice = `The error reply names the limit; make the script smaller or let it do less work. To find the client, search the logs of the nodes for "${scriptLimit}".`
-  return [notice('script-limit', namesOf(counts.filter(([, count]) => count > 0)), text, advice)]
 }
 
 function oversizedWrites({ stats }: Evidence): Finding[] {
