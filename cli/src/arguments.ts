@@ -1,6 +1,6 @@
 /** Helpers for defining commands: argument parsers and the examples in `--help`. Parser errors become usage errors. */
 import { InvalidArgumentError, Option } from 'commander'
-import { durationText, durationUnits } from './output/format.ts'
+import { durationText, parseDuration } from './output/format.ts'
 
 /** Returns an argument parser that accepts an integer from `min` to `max`, inclusive. */
 export function integerInRange(min: number, max: number): (text: string) => number {
@@ -18,19 +18,6 @@ export function oneOf<T extends string>(words: readonly T[]): (text: string) => 
     if (word !== undefined) return word
     throw new InvalidArgumentError(`Expected one of ${words.join(', ')}.`)
   }
-}
-
-const unitMs = new Map<string, number>([...durationUnits, ['min', 60_000]])
-
-/** Parses a duration such as `500ms`, `1.5h` or `1m30s` into milliseconds. Returns NaN for any other text. */
-export function parseDuration(text: string): number {
-  const part = /\s*(\d{1,15}(?:\.\d{1,15})?)\s*([a-z]+)\s*/giy
-  let [ms, parsedChars] = [0, 0]
-  for (const [whole, count, unit = ''] of text.matchAll(part)) {
-    ms += Number(count) * (unitMs.get(unit.toLowerCase()) ?? Number.NaN)
-    parsedChars += whole.length
-  }
-  return text !== '' && parsedChars === text.length ? Math.round(ms) : Number.NaN
 }
 
 /**

@@ -1,4 +1,4 @@
-/** Formats numbers for display in the CLI and the console. The output does not depend on the machine's locale. */
+/** Formats numbers for the CLI and the console, and parses durations. Neither depends on the machine's locale. */
 
 const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
 
@@ -30,7 +30,7 @@ export function secondsText(ms: number): string {
 }
 
 /** The units of a duration and their lengths in milliseconds, largest first. */
-export const durationUnits = [
+const durationUnits = [
   ['d', 86_400_000],
   ['h', 3_600_000],
   ['m', 60_000],
@@ -47,6 +47,19 @@ export function durationText(ms: number): string {
     left %= size
   }
   return text || '0s'
+}
+
+const unitMs = new Map<string, number>([...durationUnits, ['min', 60_000]])
+
+/** Parses a duration such as `500ms`, `1.5h` or `1m30s` into milliseconds. Returns NaN for any other text. */
+export function parseDuration(text: string): number {
+  const part = /\s*(\d{1,15}(?:\.\d{1,15})?)\s*([a-z]+)\s*/giy
+  let [ms, parsedChars] = [0, 0]
+  for (const [whole, count, unit = ''] of text.matchAll(part)) {
+    ms += Number(count) * (unitMs.get(unit.toLowerCase()) ?? Number.NaN)
+    parsedChars += whole.length
+  }
+  return text !== '' && parsedChars === text.length ? Math.round(ms) : Number.NaN
 }
 
 /** Formats a latency in milliseconds, rounded to three significant digits: 0.1234 becomes "0.123 ms". */
