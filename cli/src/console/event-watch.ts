@@ -1,7 +1,6 @@
 /** Follows the event stream of every node, whether or not a page is open, and keeps the fleet's history. */
 import { followEvents, type RequestOptions } from '../fleet/node-api.ts'
-import { byName, type Survey } from '../fleet/survey.ts'
-import { type FleetIdentity, isSameFleet, type Target } from '../fleet/target.ts'
+import { byName, type Survey, type SurveyedMember } from '../fleet/survey.ts'
 import { DeathWatch } from './death-watch.ts'
 import { type EventReport, FleetHistory, type HistoryLine, roughDurationText } from './fleet-history.ts'
 
@@ -21,8 +20,8 @@ export class EventWatch {
   readonly #history = new FleetHistory()
   readonly #streams = new Map<string, AbortController>()
   readonly #reporters = new Set<string>()
-  #identity: FleetIdentity | undefined
-  #era = 0
+  /** The era of the open streams. Undefined until the fleet has responded. */
+  #era: number | undefined
   /** While no node responds, the time since when, in milliseconds since the Unix epoch. */
   #lostAt: number | undefined
 
@@ -35,34 +34,35 @@ export class EventWatch {
     return { lines: this.#history.lines, reporters: [...this.#reporters].sort(byName) }
   }
 
-  /** Opens a stream to each responding member that has none. A new stream repeats the events that were missed. */
-  follow({ identity, members }: Survey, options: RequestOptions): void {
+  /**
+   * Opens a stream to each responding member that has none. A new stream repeats the events that were missed. `era` is
+   * the follower's number for the surveyed fleet.
+   */
+  follow({ identity, members }: Survey, era: number, options: RequestOptions): void {
     if (this.#lostAt !== undefined) {
       const now = Date.now()
       const duration = roughDurationText(now - this.#lostAt)
       this.#history.note(`The console reaches the fleet again. It was unreachable for ${duration}.`, now)
     }
     this.#lostAt = undefined
-    if (identity.fleetIds?.length) {
-      if (this.#identity && !isSameFleet(this.#identity, identity)) {
-        this.#era++
-        this.deaths.keep([])
-      }
-      this.#identity = identity
+    if (era !== this.#era) {
+      this.close()
+      this.deaths.keep([])
     }
-    // A node without a fleet ID is still starting, and may belong to the next era.
-    const responding = members.filter(({ view }) => view?.fleetIds?.length)
+    this.#era = era
+    // A fleet or a node without a fleet ID is still starting, and may belong to the next era.
+    const responding = identity.fleetIds?.length ? members.filter(({ view }) => view?.fleetIds?.length) : []
     // The connection to a machine that has vanished would stay open.
     this.#keepStreams(responding.map(({ name }) => name))
     const names = members.map(({ name }) => name)
     this.#history.keepReporters(names)
     this.deaths.keep(names)
-    for (const { name, target } of responding) if (!this.#streams.has(name)) void this.#open(name, target, options)
+    for (const member of responding) if (!this.#streams.has(member.name)) void this.#open(member, era, options)
   }
 
   /** Records that no node has responded to a poll that has waited for `waitedMs`. */
   lose(waitedMs: number): void {
-    if (this.#identity && this.#lostAt === undefined) {
+    if (this.#era !== undefined && this.#lostAt === undefined) {
       this.#lostAt = Date.now() - Math.round(waitedMs)
       this.#history.note('No node responds to the console.', this.#lostAt)
     }
@@ -78,9 +78,8 @@ export class EventWatch {
     for (const name of this.#reporters) if (!names.includes(name)) this.#reporters.delete(name)
   }
 
-  async #open(name: string, target: Target, options: RequestOptions): Promise<void> {
+  async #open({ name, target }: SurveyedMember, era: number, options: RequestOptions): Promise<void> {
     const stream = new AbortController()
-    const era = this.#era
     this.#streams.set(name, stream)
     try {
       for await (const event of await followEvents(target, { ...options, timeoutMs, signal: stream.signal })) {

@@ -18,7 +18,7 @@ import {
   timedOutReason,
 } from '../fleet/node-api.ts'
 import { type Rates, ratesOf, sumOf } from '../fleet/rates.ts'
-import { NoNodesError, type Survey, surveyFleet } from '../fleet/survey.ts'
+import { NoNodesError, type Survey } from '../fleet/survey.ts'
 import type { Addressing, Target } from '../fleet/target.ts'
 import { EventWatch } from './event-watch.ts'
 import { EvictionWatch } from './eviction-watch.ts'
@@ -105,8 +105,6 @@ interface Reading {
 }
 
 export class FleetFeed {
-  /** Changes with the access token, and with each start of the console. Pages then drop what they have read. */
-  session: string = randomUUID()
   readonly #seeds: () => readonly string[]
   readonly #addressing: Addressing
   readonly #askSupervisor: FeedOptions['askSupervisor']
@@ -118,6 +116,8 @@ export class FleetFeed {
   /** Recent statistics by node name, oldest first. */
   #readings = new Map<string, readonly Reading[]>()
   #token: string | undefined
+  /** Changes whenever the feed discards what it has read with an access token. */
+  #accessId = randomUUID()
   #views = new Map<string, { readonly at: number; readonly view: Topology }>()
   #evictions = new EvictionWatch()
   #events = new EventWatch()
@@ -138,6 +138,11 @@ export class FleetFeed {
     this.#askSupervisor = askSupervisor
     // Delay the first poll, so that it does not take CPU from nodes that are still starting.
     this.#schedule(sampleMs)
+  }
+
+  /** Changes with the access token, the fleet, and each start of the console. Pages then drop what they have read. */
+  get session(): string {
+    return `${this.#accessId}/${this.#follower.era}`
   }
 
   /** The nodes that responded to the last successful poll, followed by the seeds. */
@@ -165,14 +170,11 @@ export class FleetFeed {
    * nothing, if no node accepts the new access token.
    */
   async useToken(token: string | undefined): Promise<void> {
-    if (token !== undefined) await surveyFleet(this.targets, { ...this.requestOptions(tokenCheckMsMax), token })
+    const options = { ...this.requestOptions(tokenCheckMsMax), token }
+    if (token !== undefined) await this.#follower.survey(this.#seeds(), options)
     this.#token = token
-    this.session = randomUUID()
     this.#last = { processes: this.#last.processes }
-    this.#readings = new Map()
-    this.#evictions = new EvictionWatch()
-    this.#events.close()
-    this.#events = new EventWatch()
+    this.#discard()
     if (!this.#isWorking) this.#schedule(0)
   }
 
@@ -199,6 +201,15 @@ export class FleetFeed {
     return performance.now() - this.#readAt < watchedMs
   }
 
+  /** Discards what was read with the access token, because it may have the names of caches and keys. */
+  #discard(): void {
+    this.#accessId = randomUUID()
+    this.#readings = new Map()
+    this.#evictions = new EvictionWatch()
+    this.#events.close()
+    this.#events = new EventWatch()
+  }
+
   #schedule(afterMs: number): void {
     clearTimeout(this.#timer)
     if (!this.#isClosed) this.#timer = setTimeout(() => this.#round(), afterMs).unref()
@@ -209,14 +220,17 @@ export class FleetFeed {
     const startedAt = performance.now()
     // The processes come first, so that a snapshot never shows a node as alive after its process has ended.
     const processes = await this.#fetchProcesses()
-    const { session } = this
+    const accessId = this.#accessId
     const polledAt = performance.now()
     const poll = await this.#poll().catch((error: Error) => error)
     this.#isWorking = false
     // A poll that began with the previous access token may have names that the current one must not see.
-    if (this.#isClosed || session !== this.session) return this.#schedule(0)
+    if (this.#isClosed || accessId !== this.#accessId) return this.#schedule(0)
     if (poll instanceof NoNodesError) this.#events.lose(performance.now() - polledAt)
-    this.#last = { ...this.#stateOf(poll, processes), processes }
+    const state = this.#stateOf(poll, processes)
+    // Nodes that refuse the access token end its session, as signing out does.
+    if (state.loss?.wantsToken && !this.#last.loss?.wantsToken) this.#discard()
+    this.#last = { ...state, processes }
     this.#lastStartedAt = startedAt
     const tookMs = performance.now() - startedAt
     const hasTimeout = !(poll instanceof Error) && poll.survey.members.some(({ silence }) => silence === timedOutReason)
@@ -263,7 +277,7 @@ export class FleetFeed {
 
   #snapshotOf(poll: Poll): FleetSnapshot {
     const survey = this.#withRecentViews(poll.survey)
-    this.#events.follow(survey, this.#pollOptions)
+    this.#events.follow(survey, this.#follower.era, this.#pollOptions)
     // The snapshot does not wait for the misses. Without an open page, they are requested only to clear a notice.
     if (this.#isWatched || this.#evictions.caches.length > 0)
       void this.#evictions.poll(this.targets, this.requestOptions(answerMsMax))

@@ -62,7 +62,7 @@ interface Kept extends HistoryLine {
   readonly report?: EventReport
   /** Is equal for all reports of one member change or ring change. */
   readonly identity?: string
-  /** Counts the restarts of the whole fleet before the event. */
+  /** The number of the event's fleet, which changes when the whole fleet restarts. */
   readonly era?: number
 }
 
@@ -118,7 +118,7 @@ export class FleetHistory {
       // A node reports the end only after several quiet seconds.
       const begunAt = reporter.begunAt[report.type]
       const trueAt = report.state === 'done' && begunAt !== undefined ? begunAt + report.ms : at
-      this.#keep(report.type, { at: trueAt, text: burstText(report) })
+      this.#keepEarliest(report, { at: trueAt, text: burstText(report), report }, () => false)
     }
   }
 
@@ -158,10 +158,13 @@ export class FleetHistory {
     this.#keepEarliest(report, { at, text, report }, (kept) => isSameCut(kept.report as EventReport & Cut, report))
   }
 
-  /** Keeps an event in place of the other reports of it, unless one of those was made earlier. */
-  #keepEarliest({ type, time }: EventReport, event: Omit<Kept, 'id'>, isSame: (kept: Kept) => boolean): void {
+  /**
+   * Keeps an event in place of the other reports of it, unless one of those was made earlier. The same report comes
+   * again from a fleet to which the console returns.
+   */
+  #keepEarliest({ id, type, time }: EventReport, event: Omit<Kept, 'id'>, isSame: (kept: Kept) => boolean): void {
     const all = this.#kept.get(type) ?? []
-    const same = all.filter(isSame)
+    const same = all.filter((kept) => kept.report?.id === id || isSame(kept))
     if (same.some(({ report }) => (report as EventReport).time <= time)) return
     this.#kept.set(
       type,

@@ -4,16 +4,29 @@
  */
 import type { RequestOptions } from './node-api.ts'
 import { NoNodesError, type Survey, surveyFleet, targetsOf } from './survey.ts'
-import type { Target } from './target.ts'
+import { type FleetIdentity, isSameFleet, type Target } from './target.ts'
 
 /** How long a fleet whose members time out counts as slow, and not as gone. */
 const slowMsMax = 15_000
+
+interface Era {
+  readonly number: number
+  readonly identity: FleetIdentity
+}
 
 export class FleetFollower {
   #last: Survey | undefined
   #lastAt = 0
   /** The fleet that the current one has replaced. The follower returns to it if it responds again. */
   #former: Survey | undefined
+  /** The eras of the current fleet and of the one before it. */
+  #eras: readonly Era[] = []
+  #eraCount = 0
+
+  /** The number of the fleet that it follows, from 0. It changes when another fleet with an ID takes over. */
+  get era(): number {
+    return this.#eras[0]?.number ?? 0
+  }
 
   /** Returns the addresses at which the fleet may respond: those of its members first, and then the seeds. */
   targets(seeds: readonly string[]): Target[] {
@@ -28,7 +41,14 @@ export class FleetFollower {
     )
     this.#last = survey
     this.#lastAt = performance.now()
+    if (survey.identity.fleetIds?.length) this.#identify(survey.identity)
     return survey
+  }
+
+  #identify(identity: FleetIdentity): void {
+    const known = this.#eras.find((era) => isSameFleet(era.identity, identity))
+    const current = { number: known?.number ?? this.#eraCount++, identity }
+    this.#eras = [current, ...this.#eras.filter((era) => era !== known).slice(0, 1)]
   }
 
   async #formerOr(current: Survey, seeds: readonly string[], options: RequestOptions): Promise<Survey> {

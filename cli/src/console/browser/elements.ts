@@ -43,7 +43,7 @@ export interface Component<T> {
 export interface ViewPart extends Component<FleetSnapshot> {
   /** Is called in place of `update` while the page has no current snapshot. */
   pause?(): void
-  /** Drops what was read with the previous access token. A view without this method is created again. */
+  /** Drops what was read with the previous access token, or from the previous fleet. A view without this method is created again. */
   forget?(): void
 }
 

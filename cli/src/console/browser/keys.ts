@@ -56,6 +56,8 @@ export function keys(live: Live): ViewPart {
   /** The delete of matching keys that is in flight. Aborting it cancels only its count. */
   let deletion: AbortController | undefined
   let isPaused = false
+  /** Whether the editor had unsaved edits when the pause began. */
+  let hadEdits = false
 
   const buttonOf = (key: string | undefined) =>
     [...table.element.querySelectorAll('button')].find(({ title }) => key !== undefined && title === visibleText(key))
@@ -191,7 +193,9 @@ export function keys(live: Live): ViewPart {
     showAddress()
   }
   const pause = () => {
-    if (!isPaused) form.element.classList.toggle('lasting', form.isEdited)
+    if (!isPaused) hadEdits = form.isEdited
+    // Edits show their key and its value, so they are hidden until the next sign-in.
+    form.element.classList.toggle('lasting', hadEdits && !live.loss?.wantsToken)
     isPaused = true
   }
   addEventListener('beforeunload', (event) => {

@@ -42,9 +42,11 @@ export class Live {
   isLocal = false
   /** The state of the console key, a secret in the URL that the console prints. Undefined until the first reply. */
   key: 'valid' | 'missing' | 'outdated' | undefined
+  /** Whether the page may not see the names of caches and keys, for lack of the console key. */
+  isLocked = false
   /** Whether the console holds an access token. */
   hasToken = false
-  /** Changes with the access token, and with each start of the console. Undefined until the first reply. */
+  /** Changes with the access token, the fleet, and each start of the console. Undefined until the first reply. */
   session: string | undefined
   eventsRevision: string | undefined
   readonly colours = new Colours()
@@ -84,6 +86,7 @@ export class Live {
     this.isLocal ||= this.processes.length > 0
     if (feed === undefined) return
     this.key = feed.hasKey ? 'valid' : sessionStorage.getItem(keyName) === null ? 'missing' : 'outdated'
+    this.isLocked = feed.isLocked
     this.hasToken = feed.hasToken
     // A restarted console may show another fleet, so the next poll fetches its own samples.
     if (this.session !== undefined && this.session !== feed.session) this.samples = []

@@ -69,8 +69,13 @@ const links = Object.entries(views).map(([name, { title, isLocal = false, isQues
 /** Replaces a view that needs the console key, if the page was opened without it. */
 const lockedView: View = {
   title: 'Console key required',
+  isLasting: true,
   make: () => ({
-    element: el('section', {}, el('p', {}, 'This view shows cache contents, which require the console key.')),
+    element: el(
+      'section',
+      {},
+      el('p', { class: 'lasting' }, 'This view shows cache contents, which require the console key.'),
+    ),
     update: () => undefined,
   }),
 }
@@ -115,7 +120,7 @@ function scheduleDraw(): void {
   })
 }
 
-/** Drops what the views have read, because the new access token may not be allowed to see it. */
+/** Drops what the views have read, because it is another fleet's, or the new access token may not see it. */
 function forgetViews(): void {
   for (const [view, part] of kept) {
     if (part.forget) part.forget()
@@ -145,7 +150,7 @@ function draw(): void {
     if (each.name === name) each.link.setAttribute('aria-current', 'page')
     else each.link.removeAttribute('aria-current')
   }
-  const view = wanted.isPublic || !picture || picture.contents ? wanted : lockedView
+  const view = wanted.isPublic || !live.isLocked ? wanted : lockedView
   if (shown?.view !== view) {
     shown?.part.close?.()
     const part = kept.get(view) ?? (picture || (view.isLasting && session) ? view.make(live, experiment) : undefined)
