@@ -54,9 +54,8 @@ export class EventWatch {
     const responding = identity.fleetIds?.length ? members.filter(({ view }) => view?.fleetIds?.length) : []
     // The connection to a machine that has vanished would stay open.
     this.#keepStreams(responding.map(({ name }) => name))
-    const names = members.map(({ name }) => name)
-    this.#history.keepReporters(names)
-    this.deaths.keep(names)
+    this.#history.setMembers(identity.fleetIds?.length ? members : [], era)
+    this.deaths.keep(members.map(({ name }) => name))
     for (const member of responding) if (!this.#streams.has(member.name)) void this.#open(member, era, options)
   }
 

@@ -3,7 +3,7 @@
  * history keeps one event for all reports of a change, with the time of the earliest.
  *
  *      member             reports with the same name, incarnation and status
- *      ring               reports of the same ring that follow the same member event
+ *      ring               reports of the same ring that follow the same member event (see also ring-sizes.ts)
  *      cut                reports of different nodes whose versions overlap
  *      move, evictions    only the affected node reports them
  *
@@ -11,7 +11,9 @@
  */
 import { wallMsOf } from '@ringhold/cache-node/internal/settings'
 import { type Status, statuses } from '@ringhold/sdk/internal/membership'
+import { isOnRing } from '@ringhold/sdk/internal/protocol'
 import { durationText, plural } from '../output/format.ts'
+import { type MemberState, type RingSize, RingSizes } from './ring-sizes.ts'
 
 /** The number of events of each type that are kept, so that many invalidations cannot push out an outage. */
 export const eventsMax = 500
@@ -83,11 +85,12 @@ export class FleetHistory {
   revision = 0
   readonly #kept = new Map<string, Kept[]>()
   readonly #reporters = new Map<string, Reporter>()
+  readonly #ringSizes = new RingSizes()
 
   /** The events, newest first. */
   get lines(): HistoryLine[] {
     const sorted = [...this.#kept.values()].flat().sort((a, b) => a.at - b.at || a.id - b.id)
-    return withOutageTimes(changesAmong(sorted))
+    return withOutageTimes(this.#ringSizes.filter(changesAmong(sorted), ringFactOf))
       .map(({ id, at, text }) => ({ id, at, text }))
       .reverse()
   }
@@ -107,7 +110,10 @@ export class FleetHistory {
       reporter.cause = isDiscovery ? undefined : `${era} ${name} ${incarnation} ${status}`
       const text = status === 'left' ? `${name} left the fleet.` : `${name} is ${status}.`
       if (reporter.cause) this.#addChange({ at, text, report, era, identity: reporter.cause })
+      else this.#ringSizes.observe({ era, name, status, at })
     } else if (report.type === 'ring') {
+      // A node that no longer retains the events of its own start has been a member for long.
+      if (!reporter.members.has(report.node)) this.#ringSizes.observe({ era, name: report.node, status: 'alive', at })
       if (reporter.cause === undefined || reporter.isJoining) return
       const text = `The ring has ${plural(report.members, 'node')}.`
       this.#addChange({ at, text, report, era, identity: `${reporter.cause} ${report.ring}` })
@@ -127,9 +133,13 @@ export class FleetHistory {
     this.#keep('note', { at, text })
   }
 
-  /** Drops what it knows of the nodes that are no longer members. Their events stay. */
-  keepReporters(names: readonly string[]): void {
-    for (const name of this.#reporters.keys()) if (!names.includes(name)) this.#reporters.delete(name)
+  /** Takes the fleet's current members, and drops what it knows of all other nodes. Their events stay. */
+  setMembers(members: readonly { readonly name: string; readonly status: Status }[], era: number): void {
+    // The console's clock may differ from the nodes', so this state counts only for a member without events.
+    const at = Number.MAX_VALUE
+    for (const { name, status } of members) if (isOnRing(status)) this.#ringSizes.observe({ era, name, status, at })
+    for (const name of this.#reporters.keys())
+      if (!members.some((member) => member.name === name)) this.#reporters.delete(name)
   }
 
   /** Returns the reporter of an event, or undefined if the event is not new. */
@@ -175,20 +185,17 @@ export class FleetHistory {
 
   #keep(type: string, event: Omit<Kept, 'id'>): void {
     const all = [...(this.#kept.get(type) ?? []), { ...event, id: ++this.revision }]
-    this.#kept.set(type, all.sort((a, b) => a.at - b.at).slice(-eventsMax))
+    all.sort((a, b) => a.at - b.at)
+    const dropped = all.length > eventsMax ? ringFactOf(all.shift() as Kept) : undefined
+    if (dropped && 'status' in dropped) this.#ringSizes.drop(dropped)
+    this.#kept.set(type, all)
   }
 }
 
-/** Leaves out the events that only repeat a member's status or the ring's size, because a node has learned of them late. */
+/** Leaves out the events that only repeat a member's status, because a node has learned of them late. */
 function changesAmong(sorted: readonly Kept[]): Kept[] {
   const members = new Map<string, MemberChange>()
-  let ring = ''
   return sorted.filter(({ report, era }) => {
-    if (report?.type === 'ring') {
-      const before = ring
-      ring = `${era} ${report.members}`
-      return ring !== before
-    }
     if (report?.type !== 'member') return true
     const before = members.get(`${era} ${report.name}`)
     const isOutdated = before?.incarnation === report.incarnation && rankOf(report) < rankOf(before)
@@ -196,6 +203,12 @@ function changesAmong(sorted: readonly Kept[]): Kept[] {
     members.set(`${era} ${report.name}`, report)
     return before?.status !== report.status
   })
+}
+
+/** Returns what an event says about the ring, if anything. */
+function ringFactOf({ report, era = 0, at }: Kept): MemberState | RingSize | undefined {
+  if (report?.type === 'ring') return { era, members: report.members }
+  return report?.type === 'member' ? { era, name: report.name, status: report.status, at } : undefined
 }
 
 /** Adds the duration of each outage, from the first suspicion, to the event with which its member returns. */

@@ -152,3 +152,65 @@ test('the oldest events of a type are dropped, and those of other types stay', a
   const lines = linesOf(history)
   t.strictSame([lines.length, ...lines.slice(0, 2)], [eventsMax + 1, '1 b is dead.', '3 Cache “c” was cleared.'])
 })
+
+test("a ring's size is listed only if the fleet had it, and not as a node's passing view", async (t) => {
+  const start = (name, at) => [
+    [at, member(name, 'joining')],
+    [at + 1, member(name, 'alive')],
+  ]
+  const logs = [
+    logOf(
+      'a',
+      'p',
+      ...start('a', 0),
+      [1, ring(1)],
+      [4, member('b', 'alive')],
+      [4, ring(2)],
+      [8, member('c', 'alive')],
+      [8, ring(3)],
+    ),
+    // b has not heard of a yet, and c enters the ring before it hears of b.
+    logOf('b', 'q', ...start('b', 2), [3, ring(1)], [9, member('a', 'alive')], [9, ring(2)]),
+    logOf('c', 'r', [5, member('c', 'joining')], [5, member('a', 'alive')], [6, member('c', 'alive')], [6, ring(2)]),
+  ]
+  for (const order of [logs, logs.toReversed()]) {
+    const history = new FleetHistory()
+    for (const report of order.flat()) history.add(report, 0)
+    const sizes = linesOf(history).filter((line) => line.includes('ring'))
+    t.strictSame(sizes, ['1 The ring has 1 node.', '4 The ring has 2 nodes.', '8 The ring has 3 nodes.'])
+  }
+})
+
+test("a ring's size includes the members whose events are older than the history", async (t) => {
+  const history = new FleetHistory()
+  history.setMembers([{ name: 'unreachable', status: 'alive' }], 0)
+  const outages = Array.from({ length: eventsMax }, (_, at) => {
+    const status = at % 2 === 0 ? 'dead' : 'alive'
+    return [
+      [10 + at, member('c', status, 1 + Math.ceil(at / 2))],
+      [10 + at, ring(status === 'dead' ? 3 : 4)],
+    ]
+  })
+  const older = [
+    [1, member('b', 'alive')],
+    [2, member('gone', 'alive')],
+    [3, member('gone', 'dead')],
+  ]
+  for (const report of logOf('a', 'p', ...older, ...outages.flat())) history.add(report, 0)
+  const sizes = linesOf(history).filter((line) => line.includes('ring'))
+  t.strictSame([sizes.length, sizes[0]], [eventsMax, '10 The ring has 3 nodes.'])
+})
+
+test('the events of a fleet to which the console returns are not listed again', async (t) => {
+  const history = new FleetHistory()
+  const log = logOf('a', 'p', [1, member('a', 'alive')], [2, cut(2, 2)], [3, { type: 'move', state: 'begun' }])
+  for (const report of log) history.add(report, 0)
+  for (const report of logOf('a', 'q', [4, member('a', 'alive')])) history.add(report, 1)
+  for (const report of log) history.add(report, 0)
+  t.strictSame(linesOf(history), [
+    '1 a is alive.',
+    '2 Cache “c” was cleared.',
+    '3 Rebalancing to a started.',
+    '4 a is alive.',
+  ])
+})
