@@ -54,10 +54,10 @@ export function installFakeFeed({ nodes }: { readonly nodes: number }): void {
       notices: [],
       survival: [],
       risks: [],
-      refusedCommands: [],
+      refusals: [],
       oversizedWrites: 0,
       keyspaceSubscriptions: 0,
-      recentGaps: 0,
+      recentGaps: { count: 0, lostNodes: [] },
       condition,
     }
     return Response.json({ picture, samples, processes: [], hasKey: true })

@@ -5,7 +5,7 @@ import type { Finding } from '../doctor/finding.ts'
 import { keyspaceSubscriptionsOf } from '../doctor/keyspace.ts'
 import { type LargeCollection, largeCollectionsOf } from '../doctor/large-collections.ts'
 import { type OversizedKey, oversizedKeysOf } from '../doctor/oversized-keys.ts'
-import { type RefusedCommand, refusedCommandsOf } from '../doctor/refused-commands.ts'
+import { type RefusalList, refusalListsOf } from '../doctor/refusals.ts'
 import { isSerious, risksOf } from '../doctor/risks.ts'
 import { survivalOf, survivalSentences } from '../doctor/survival.ts'
 import { agreementOf } from '../fleet/agreement.ts'
@@ -17,7 +17,8 @@ import type { PubSubStats } from '../fleet/pubsub-activity.ts'
 import type { Rates } from '../fleet/rates.ts'
 import { mergeMembers, type Survey, shownStatus, viewsOf } from '../fleet/survey.ts'
 import { listText, plural } from '../output/format.ts'
-import { oversized, recentMs } from './refusal-watch.ts'
+import type { RecentGaps } from './gap-watch.ts'
+import { denied, oversized, recentMs } from './refusal-watch.ts'
 
 /** The statistics of one node. Rates are per second. */
 export interface NodeMetrics extends Rates {
@@ -65,15 +66,16 @@ export interface FleetSnapshot {
   /** What the loss of a node, a machine and a zone would cost, in one sentence each. */
   readonly survival: readonly string[]
   readonly risks: readonly Finding[]
-  readonly refusedCommands: readonly RefusedCommand[]
+  /** The commands that the nodes have refused or denied since they started. */
+  readonly refusals: readonly RefusalList[]
   /** The number of writes that the nodes have refused as too large since they started. */
   readonly oversizedWrites: number
   /** The latest keys of those writes. Absent whenever `contents` is. */
   readonly oversizedKeys?: readonly OversizedKey[]
   /** The number of subscriptions to keyspace notifications since the nodes started. */
   readonly keyspaceSubscriptions: number
-  /** How often a subscriber may have missed messages in the last five minutes. */
-  readonly recentGaps: number
+  /** The gaps of the last five minutes. */
+  readonly recentGaps: RecentGaps
   /** The most requested keys of the fleet. Empty for a page that may not see the names of caches and keys. */
   readonly hotKeys: readonly HotKey[]
   /** The totals of each cache. Absent for a page that may not see the names of caches and keys. */
@@ -94,6 +96,8 @@ export interface Notice {
 export interface Condition {
   readonly level: 'good' | 'busy' | 'bad'
   readonly text: string
+  /** Whether the text says that nothing is wrong, which a notice would contradict. */
+  readonly isAllClear?: true
 }
 
 /** Combines a node's statistics and its per-second rates into the metrics that the console displays. */
@@ -117,14 +121,14 @@ export function metricsOf(
 
 /**
  * Builds a fleet snapshot from the topology, the metrics and the latest statistics of each node, the names of the
- * caches that are short of memory, the names of the recent refusals, and the number of recent gaps.
+ * caches that are short of memory, the names of the recent refusals, and the recent gaps.
  */
 export function snapshotOf(
   survey: Survey,
   figures: ReadonlyMap<string, NodeMetrics>,
   stats: readonly NodeStats[],
   shortOfMemory: readonly string[],
-  recent: { readonly refusals: readonly string[]; readonly gaps: number },
+  recent: { readonly refusals: readonly string[]; readonly gaps: RecentGaps },
 ): FleetSnapshot {
   const views = viewsOf(survey)
   const { ringSeed, copies } = views[0] as Topology
@@ -146,7 +150,6 @@ export function snapshotOf(
   const link = risks.find(({ code }) => code === 'broken-link')
   const serious = risks.find((risk) => risk.code !== 'broken-link' && isSerious(risk, statsByNode))
   const condition = conditionOf(nodes, copies, differences, link?.text)
-  const refusedCommands = refusedCommandsOf(stats)
   const settings = fleetSettingsOf(stats)
   const largeCollections = largeCollectionsOf(stats)
   const names = { settings, largeCollections, hotKeys: hotKeysOf(stats), contents: cacheTotalsOf(stats) }
@@ -167,7 +170,7 @@ export function snapshotOf(
       ...collectionNotices(largeCollections),
       ...noticesOf(shortOfMemory, settings),
     ],
-    refusedCommands,
+    refusals: refusalListsOf(statsByNode),
     oversizedWrites: stats.reduce((sum, { oversizedWrites = 0 }) => sum + oversizedWrites, 0),
     oversizedKeys: oversizedKeysOf(stats),
     keyspaceSubscriptions: keyspaceSubscriptionsOf(stats),
@@ -216,17 +219,17 @@ export function noticesOf(shortOfMemory: readonly string[], { refusals }: FleetS
 export function refusalNotices(names: readonly string[]): Notice[] {
   if (names.length === 0) return []
   // The nodes count all commands that Redis does not have either as "other".
-  const commands = names.filter((name) => name !== oversized && name !== 'other').map((name) => `“${name}”`)
+  const commands = names.filter((name) => ![oversized, denied, 'other'].includes(name)).map((name) => `“${name}”`)
   const kinds = [
     commands.length > 0 ? `the Redis ${commands.length === 1 ? 'command' : 'commands'} ${listText(commands)}` : [],
     names.includes('other') ? 'unknown Redis commands' : [],
-    names.includes(oversized) ? oversized : [],
+    [denied, oversized].filter((name) => names.includes(name)),
   ]
   return [{ view: 'overview', text: `Refused in the last ${recentMs / 60_000} minutes: ${kinds.flat().join('; ')}.` }]
 }
 
-function gapNotices(gaps: number): Notice[] {
-  if (gaps === 0) return []
+function gapNotices({ count, lostNodes }: RecentGaps): Notice[] {
+  if (count + lostNodes.length === 0) return []
   return [{ view: 'overview', text: `Subscribers may have missed messages in the last ${recentMs / 60_000} minutes.` }]
 }
 
@@ -288,6 +291,7 @@ export function conditionOf(
   const places = Math.min(copies, present.length)
   return {
     level: 'good',
+    isAllClear: true,
     text: `Healthy: ${plural(present.length, 'node')} agree on the ring, and every key is stored on ${places} of them.`,
   }
 }

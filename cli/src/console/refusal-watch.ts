@@ -5,8 +5,10 @@ import type { NodeStats } from '../fleet/node-api.ts'
 export const recentMs = 5 * 60_000
 /** Stands for the writes that were too large, among the names of refused commands. */
 export const oversized = 'writes that are too large'
+/** Stands for the denied commands in the same way. */
+export const denied = 'commands for which an access token has no permission'
 
-type Counts = Pick<NodeStats, 'node' | 'uptimeMs' | 'refusedCommands' | 'oversizedWrites'>
+type Counts = Pick<NodeStats, 'node' | 'uptimeMs' | 'refusedCommands' | 'deniedCommands' | 'oversizedWrites'>
 
 export class RefusalWatch {
   /** The previous statistics of each node that responded to the previous poll. */
@@ -30,6 +32,7 @@ export class RefusalWatch {
   }
 }
 
-function countsOf({ refusedCommands = {}, oversizedWrites = 0 }: Counts): Map<string, number> {
-  return new Map(Object.entries(refusedCommands)).set(oversized, oversizedWrites)
+function countsOf({ refusedCommands = {}, deniedCommands = {}, oversizedWrites = 0 }: Counts): Map<string, number> {
+  const denials = Object.values(deniedCommands).reduce((sum, count) => sum + count, 0)
+  return new Map(Object.entries(refusedCommands)).set(oversized, oversizedWrites).set(denied, denials)
 }

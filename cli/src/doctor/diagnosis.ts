@@ -14,8 +14,8 @@ import { type Finding, type FindingCode, isProblem, notice, problem } from './fi
 import { keyspaceAdvice, keyspaceSubscriptionsOf } from './keyspace.ts'
 import { largeCollectionAdvice, largeCollectionsOf } from './large-collections.ts'
 import { nodeReports } from './node-reports.ts'
-import { oversizedKeysOf } from './oversized-keys.ts'
-import { denials, refusals, scriptLimits } from './refusals.ts'
+import { oversizedAdvice, oversizedKeysOf } from './oversized-keys.ts'
+import { refusalFindings } from './refusals.ts'
 import { isSerious, risksOf } from './risks.ts'
 import { survivalOf } from './survival.ts'
 
@@ -32,7 +32,8 @@ export const transientCodes: ReadonlySet<FindingCode> = new Set([
 
 /**
  * The notices that `doctor --strict` reports as problems: requests that were refused or have no effect, and nodes that
- * differ in who may connect, as they do on purpose during a rollout.
+ * differ in who may connect, as they do on purpose during a rollout. Denied commands stay a notice, because an
+ * application's tests may provoke them on purpose.
  */
 const strictCodes: ReadonlySet<FindingCode> = new Set([
   'access-differs',
@@ -81,10 +82,8 @@ export function diagnose(evidence: Evidence): Finding[] {
     ...load(evidence),
     ...memoryWaits(evidence),
     ...failedAssertions(evidence),
-    ...refusals(evidence.stats),
-    ...denials(evidence.stats),
+    ...refusalFindings(evidence.stats),
     ...nodeReports(evidence.stats),
-    ...scriptLimits(evidence.stats),
     ...oversizedWrites(evidence),
     ...keyspaceNotifications(evidence),
     ...noticeNames.flatMap((name) => operationNotice(name, evidence)),
@@ -322,9 +321,7 @@ function oversizedWrites({ stats }: Evidence): Finding[] {
   )
   const where = keys.length === 0 ? '' : `: ${firstKeysText(keys)}`
   const text = `${plural(total, 'write was', 'writes were')} refused as too large since the nodes started${where}`
-  const advice =
-    'A library may hide these errors, and then never cache those values. Make them smaller, or raise valueBytesMax in RINGHOLD_CACHES. To find the client, search the logs of the nodes for "refused a write as too large".'
-  return [notice('oversized-writes', namesOf(refusing), text, advice)]
+  return [notice('oversized-writes', namesOf(refusing), text, oversizedAdvice)]
 }
 
 function keyspaceNotifications({ stats }: Evidence): Finding[] {

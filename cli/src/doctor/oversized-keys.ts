@@ -7,6 +7,9 @@ export interface OversizedKey {
   readonly count: number
 }
 
+export const oversizedAdvice =
+  'A library may hide these errors, and then never cache those values. Make them smaller, or raise valueBytesMax in RINGHOLD_CACHES. To find the client, search the logs of the nodes for "refused a write as too large".'
+
 /** Returns each key once with the sum of its counts, the most often refused first. */
 export function oversizedKeysOf(
   nodes: readonly { readonly oversizedKeys?: readonly OversizedKey[] }[],

@@ -6,6 +6,7 @@ import { printable } from '../output/terminal.ts'
 export interface HotKey {
   readonly cache: string
   readonly key: string
+  /** An average over about 20 seconds, in which an operation loses half its weight every 10 seconds. */
   readonly perSecond: number
 }
 
@@ -23,7 +24,7 @@ export function hotKeysOf(
   return [...sums.values()].sort((a, b) => b.perSecond - a.perSecond).slice(0, hotKeysMax)
 }
 
-const columns = [{ title: 'HOT KEY' }, { title: 'CACHE' }, { title: 'OPS/S', align: 'right' }] as const
+const columns = [{ title: 'HOT KEY' }, { title: 'CACHE' }, { title: 'OPS/S OVER ~20s', align: 'right' }] as const
 
 /** Renders the hot keys as a table to append below another table. Returns an empty string if there are none. */
 export function hotKeysText(hotKeys: readonly HotKey[]): string {

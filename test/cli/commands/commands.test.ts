@@ -52,7 +52,7 @@ test('commands work against a running fleet', async (t) => {
     await fleet.call(['get', 'in demand'])
     const line = await fleet.json<{ nodes: object[]; hotKeys: object[] }>(['top', '--every-ms', '100', '--times', '1'])
     t.match(line.hotKeys, [{ cache: 'default', key: 'in demand', perSecond: Number }])
-    t.match((await fleet.call(['stats'])).stdout, /^HOT KEY +CACHE +OPS\/S\nin demand +default /m)
+    t.match((await fleet.call(['stats'])).stdout, /^HOT KEY +CACHE +OPS\/S OVER ~20s\nin demand +default /m)
     t.match(
       line.nodes,
       names.map((node) => ({ node, perSecond: { hits: 0, sets: Number } })),

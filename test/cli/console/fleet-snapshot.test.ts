@@ -71,12 +71,12 @@ test('the headline names at most three caches, and none for a page that may not 
   const settings = fleetSettingsOf([{ node: 'a', memoryBytesMax: 1, cachesFile: { refusal: 'private text' } }])
   const notices = noticesOf(['private', 'b', 'c', 'd', 'e'], settings)
   t.match(notices, [{ text: /in caches “private”, “b”, “c” and 2 more\.$/ }, { text: /^a refused/ }])
-  const rest = { fleet: 'f', ringSeed: 0, copies: 2, nodes: [], refusedCommands: [], oversizedWrites: 0, hotKeys: [] }
+  const rest = { fleet: 'f', ringSeed: 0, copies: 2, nodes: [], refusals: [], oversizedWrites: 0, hotKeys: [] }
   const largeCollections = [{ cache: 'private', key: 'private', bytes: 1, fullness: 1, rewrittenBytesPerSecond: 0 }]
   const counts = {
     oversizedKeys: [{ cache: 'private', key: 'private', count: 1 }],
     keyspaceSubscriptions: 0,
-    recentGaps: 0,
+    recentGaps: { count: 0, lostNodes: [] },
     survival: [],
     risks: [],
   }

@@ -29,3 +29,11 @@ test('the notice names commands, unknown commands and large writes separately', 
     'Refused in the last 5 minutes: the Redis commands “lpush” and “xadd”; unknown Redis commands; writes that are too large.',
   )
 })
+
+test('a denied permission is a recent refusal', async (t) => {
+  const names = new RefusalWatch().update([{ node: 'a', uptimeMs: 1, deniedCommands: { set: 2 } }], 1)
+  t.strictSame(
+    refusalNotices(names).map(({ text }) => text),
+    ['Refused in the last 5 minutes: commands for which an access token has no permission.'],
+  )
+})

@@ -79,7 +79,10 @@ test('each risk names its cure, fails only a strict check, and is in the console
     )
     t.match(`${findings[0]?.text} ${findings[0]?.advice}`, words)
     t.match(strictFindings(findings, fleet), [{ level: 'problem' }], code)
-    const shown = snapshotOf(fleet.survey, new Map(), [...fleet.stats.values()], [], { refusals: [], gaps: 0 })
+    const shown = snapshotOf(fleet.survey, new Map(), [...fleet.stats.values()], [], {
+      refusals: [],
+      gaps: { count: 0, lostNodes: [] },
+    })
     t.strictSame(shown.risks, findings)
     t.match((shown.notices[0] ?? shown.condition).text, findings[0]?.text)
   }

@@ -26,12 +26,13 @@ export function showAccess({ key = 'valid' }: Live): void {
 
 /** Shows the fleet's condition and notices. A fleet with a notice is not called healthy. */
 export function showHeadline({ picture, loss }: Live): void {
-  const { level, text } = picture?.condition ?? (loss ? { level: 'bad', text: loss.text } : connecting)
+  const condition: Condition = picture?.condition ?? (loss ? { level: 'bad', text: loss.text } : connecting)
+  const { level, text, isAllClear } = condition
   const notices = picture?.notices ?? []
-  const isReplaced = level === 'good' && notices.length > 0
-  lines.update(isReplaced ? notices : [{ text }, ...notices])
+  const hasNotices = notices.length > 0
+  lines.update(isAllClear && hasNotices ? notices : [{ text }, ...notices])
   if (!content.isConnected) headline.replaceChildren(content)
-  headline.dataset.level = isReplaced ? 'notice' : level
+  headline.dataset.level = level === 'good' && hasNotices ? 'notice' : level
 }
 
 function lineOf({ view }: Line): Component<Line> {

@@ -1,19 +1,18 @@
-/** The Overview view: fleet-wide statistics, the member list, hot keys, subscribers and refused Redis commands. */
+/** The Overview view: fleet-wide statistics, the member list, hot keys, subscribers and refusals. */
 
 import { keyspaceAdvice } from '../../doctor/keyspace.ts'
 import { type LargeCollection, largeCollectionAdvice } from '../../doctor/large-collections.ts'
-import type { OversizedKey } from '../../doctor/oversized-keys.ts'
-import type { RefusedCommand } from '../../doctor/refused-commands.ts'
 import type { HotKey } from '../../fleet/hot-keys.ts'
-import { bytesText, countText, latencyText, percentText } from '../../output/format.ts'
+import { bytesText, countText, latencyText, listText, percentText } from '../../output/format.ts'
 import type { Sample } from '../fleet-feed.ts'
 import type { FleetSnapshot, NodeSnapshot } from '../fleet-snapshot.ts'
 import { recentMs } from '../refusal-watch.ts'
 import { Chart, type ChartOptions, type Point } from './chart.ts'
 import { type Component, el, setText } from './elements.ts'
-import { keysLink, visibleText } from './key-links.ts'
+import { keysLink } from './key-links.ts'
 import type { Live } from './live.ts'
 import { nodeColumns } from './node-name.ts'
+import { refusalsPart } from './refusals.ts'
 import { risksPart } from './risks.ts'
 import {
   hitRatioOf,
@@ -48,7 +47,14 @@ const figures: readonly (readonly [title: string, of: (fleet: FleetSnapshot) => 
     },
   ],
   ['Messages', ({ nodes }) => [countText(metricSumOf(nodes, ({ published }) => published)), 'per second, published']],
-  ['Gaps', ({ recentGaps }) => [countText(recentGaps), `in the last ${recentMs / 60_000} minutes`]],
+  [
+    'Gaps',
+    ({ recentGaps: { count, lostNodes } }) => {
+      const period = `in the last ${recentMs / 60_000} minutes`
+      if (lostNodes.length === 0) return [countText(count), period]
+      return count === 0 ? ['unknown', period] : [countText(count), `${period}, estimated`]
+    },
+  ],
   [
     'Hit ratio',
     ({ nodes }) => {
@@ -95,6 +101,9 @@ const plots: readonly (readonly [ChartOptions, seriesOf: (samples: readonly Samp
 const gapAdvice =
   'A gap tells a subscriber that it may have missed messages, usually because a node has failed or restarted. Redis clients only see a closed connection, so their applications may keep stale data.'
 
+const hotKeyLegend =
+  'Each rate is an average in which an operation loses half its weight every 10 seconds, so it takes about half a minute to follow a change.'
+
 export function overview(live: Live): Component<FleetSnapshot> {
   const cells = figures.map(([title, of]) => {
     const [large, small] = [el('strong'), el('span')]
@@ -103,14 +112,20 @@ export function overview(live: Live): Component<FleetSnapshot> {
   const charts = plots.map(([options, seriesOf]) => ({ chart: new Chart(options), seriesOf }))
   const nodes = nodeTable(live)
   const hotKeys = hotKeyTable()
-  const hot = el('div', { class: 'part' }, el('h2', {}, 'Hot keys'), hotKeys.element)
+  const hot = el(
+    'div',
+    { class: 'part' },
+    el('h2', {}, 'Hot keys'),
+    hotKeys.element,
+    el('p', { class: 'quiet' }, hotKeyLegend),
+  )
   const messages = pubSubTable()
   const risks = risksPart()
-  const refused = refusedTable()
+  const refused = refusalsPart()
   const collections = collectionTable()
   const subscribed = el('p')
   const keyspace = el('div', { class: 'part' }, el('h2', {}, 'Keyspace notifications'), subscribed)
-  const gaps = el('div', { class: 'part' }, el('h2', {}, 'Gaps'), el('p', {}, gapAdvice))
+  const gaps = gapsPart()
   let drawn: unknown
   return {
     element: el(
@@ -122,7 +137,7 @@ export function overview(live: Live): Component<FleetSnapshot> {
       refused.element,
       collections.element,
       keyspace,
-      gaps,
+      gaps.element,
       el('div', { class: 'charts' }, ...charts.map(({ chart }) => chart.element)),
       nodes.element,
       hot,
@@ -146,11 +161,24 @@ export function overview(live: Live): Component<FleetSnapshot> {
         `Subscriptions to keyspace notifications: ${countText(fleet.keyspaceSubscriptions)}. ${keyspaceAdvice}`,
       )
       keyspace.hidden = fleet.keyspaceSubscriptions === 0
-      gaps.hidden = fleet.recentGaps === 0
+      gaps.update(fleet)
       if (drawn === live.samples) return
       drawn = live.samples
       const span = spanOf(live.samples)
       for (const { chart, seriesOf } of charts) chart.update(seriesOf(live.samples), span)
+    },
+  }
+}
+
+function gapsPart(): Component<FleetSnapshot> {
+  const text = el('p')
+  const element = el('div', { class: 'part' }, el('h2', {}, 'Gaps'), text)
+  return {
+    element,
+    update: ({ recentGaps: { count, lostNodes } }) => {
+      const lost = `Subscribers of ${listText(lostNodes)} may have missed messages. A node that stops cannot count their gaps, so the figure includes the subscribers that the console last saw there.`
+      setText(text, lostNodes.length === 0 ? gapAdvice : `${lost} ${gapAdvice}`)
+      element.hidden = count + lostNodes.length === 0
     },
   }
 }
@@ -175,7 +203,7 @@ function hotKeyTable(): Table<HotKey> {
     columns: [
       { title: 'Key', value: ({ key }) => key, create: (hotKey) => keysLink(hotKey) },
       textColumn('Cache', ({ cache }) => cache),
-      numberColumn('Operations per second', ({ perSecond }) => perSecond),
+      numberColumn('Ops/s over about 20 s', ({ perSecond }) => perSecond),
     ],
   })
 }
@@ -226,57 +254,6 @@ function collectionTable(): Component<FleetSnapshot> {
     update: ({ largeCollections = [] }) => {
       list.update(largeCollections)
       element.hidden = largeCollections.length === 0
-    },
-  }
-}
-
-function refusedTable(): Component<FleetSnapshot> {
-  const list = new Table<RefusedCommand>({
-    label: 'Refused Redis commands',
-    keyOf: ({ command }) => command,
-    columns: [textColumn('Command', ({ command }) => command), numberColumn('Refusals', ({ count }) => count)],
-  })
-  const remedy = el(
-    'p',
-    {},
-    'To allow scripts on keys with one hash tag (script:hash-tag), move the application to one of the Redis databases 16 to 31, for example with /16 at the end of its Redis URL.',
-  )
-  const commands = el(
-    'div',
-    { class: 'more' },
-    el('p', {}, 'These Redis commands and scripts were refused:'),
-    list.element,
-    remedy,
-  )
-  const keys = new Table<OversizedKey>({
-    label: 'Writes that were too large',
-    keyOf: ({ cache, key = '' }) => `${cache}/${key}`,
-    columns: [
-      textColumn('Key', ({ key = '–' }) => visibleText(key)),
-      textColumn('Cache', ({ cache }) => cache),
-      numberColumn('Refusals', ({ count }) => count),
-    ],
-  })
-  const sizes = el('p')
-  const element = el(
-    'div',
-    { class: 'part' },
-    el('h2', {}, 'Refused since the nodes started'),
-    el('p', {}, "A library may hide these errors. The nodes' logs name the client."),
-    sizes,
-    keys.element,
-    commands,
-  )
-  return {
-    element,
-    update: ({ refusedCommands, oversizedWrites, oversizedKeys = [] }) => {
-      keys.update(oversizedKeys)
-      list.update(refusedCommands)
-      commands.hidden = refusedCommands.length === 0
-      remedy.hidden = !refusedCommands.some(({ command }) => command === 'script:hash-tag')
-      setText(sizes, `Writes that were too large: ${countText(oversizedWrites)}. The limit is a cache's valueBytesMax.`)
-      sizes.hidden = oversizedWrites === 0
-      element.hidden = commands.hidden && sizes.hidden
     },
   }
 }
