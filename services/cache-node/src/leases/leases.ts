@@ -94,6 +94,13 @@ interface KeyLoads {
   /** The key's loads in progress, by the id that their client chose. */
   readonly records: Map<number, LoadRecord>
   lease: Lease | undefined
+  /** The misses of the reads that wait for the lease's holder. */
+  deferred: DeferredMisses | undefined
+}
+
+interface DeferredMisses {
+  count: number
+  readonly onUnserved: (key: Uint8Array, count: number) => void
 }
 
 interface Lease {
@@ -104,6 +111,7 @@ interface Lease {
 
 /** The missing keys that one client is loading into one cache. */
 interface ClientLoads {
+  readonly id: number
   readonly name: string
   /** The client's loads in progress, least recently renewed first. */
   readonly records: Set<LoadRecord>
@@ -225,6 +233,19 @@ export class Leases {
     return undefined
   }
 
+  /**
+   * Takes over the counting of a miss if another client holds the key's lease, and returns whether it has. If the key
+   * is then written, the reader reads it again, and only that read counts. Otherwise `onUnserved` gets the misses.
+   */
+  deferMiss(read: TurnCommand, now: number, onUnserved: DeferredMisses['onUnserved']): boolean {
+    const loads = this.#leases === 0 ? undefined : this.#keys.get(hashOf(read))
+    if (loads?.lease === undefined || loads.lease.until <= now) return false
+    if (loads.lease.holder.client.id === (read.client ?? 0)) return false
+    loads.deferred ??= { count: 0, onUnserved }
+    loads.deferred.count++
+    return true
+  }
+
   /** Records that a client is loading a missing key without holding the key's lease. */
   register(location: LeasedKey, request: LoadRequest): void {
     this.#record(hashOf(location), keptKeyOf(location), request)
@@ -299,7 +320,7 @@ export class Leases {
       if (location.cache !== cache || !location.key.startsWith(start) || seen.has(location.key)) continue
       seen.add(location.key)
       const keys = found.get(location.token) ?? []
-      keys.push(Uint8Array.from(location.key, (char) => char.charCodeAt(0)))
+      keys.push(bytesOf(location.key))
       found.set(location.token, keys)
     }
     return found
@@ -341,11 +362,16 @@ export class Leases {
     location: KeptKey,
     { lease: id, loadMs = 0, now, client: clientId = 0 }: LoadRequest,
   ): LoadRecord {
-    const loads = this.#keys.get(hash) ?? { hash, records: new Map<number, LoadRecord>(), lease: undefined }
+    const loads = this.#keys.get(hash) ?? {
+      hash,
+      records: new Map<number, LoadRecord>(),
+      lease: undefined,
+      deferred: undefined,
+    }
     let record = loads.records.get(id)
     if (record === undefined) {
       const name = `${location.cache}/${clientId}`
-      const client = this.#clients.get(name) ?? { name, records: new Set<LoadRecord>() }
+      const client = this.#clients.get(name) ?? { id: clientId, name, records: new Set<LoadRecord>() }
       record = { id, location, loads, client, since: this.#invalidated.latest, until: now }
       this.#keys.set(hash, loads)
       if (client.records.size === 0) this.#clients.set(name, client)
@@ -375,7 +401,9 @@ export class Leases {
    * Passes an expired lease to its first waiter, if there is one. The previous holder may still store its value until
    * its own load expires.
    */
-  #grantToNext({ holder: { loads }, waiters }: Lease, now: number): void {
+  #grantToNext({ holder, waiters }: Lease, now: number): void {
+    const { loads } = holder
+    endDeferredMisses(holder, 'taken')
     const next = waiters.shift()
     if (next === undefined) {
       loads.lease = undefined
@@ -410,6 +438,7 @@ export class Leases {
     this.#keyBytes -= location.key.length
     this.#invalidated.release(location.cache)
     if (loads.lease?.holder !== record) return
+    endDeferredMisses(record, result)
     const { waiters } = loads.lease
     loads.lease = undefined
     this.#leases--
@@ -431,6 +460,12 @@ export class Leases {
   }
 }
 
+/** Reports the misses that were deferred during a lease that ends, unless their clients read the key again. */
+function endDeferredMisses({ loads, location }: LoadRecord, result: LeaseResult): void {
+  if (result !== 'changed') loads.deferred?.onUnserved(bytesOf(location.key), loads.deferred.count)
+  loads.deferred = undefined
+}
+
 function keptKeyOf({ token, cache, key }: LeasedKey): KeptKey {
   return { token, cache, key: textOf(key) }
 }
@@ -438,6 +473,10 @@ function keptKeyOf({ token, cache, key }: LeasedKey): KeptKey {
 /** Returns a string with one character per byte, which takes less memory than a typed array. */
 function textOf(bytes: Uint8Array): string {
   return String.fromCharCode.apply(undefined, bytes as unknown as number[])
+}
+
+function bytesOf(text: string): Uint8Array {
+  return Uint8Array.from(text, (char) => char.charCodeAt(0))
 }
 
 function hashOf({ cache, key }: LeasedKey): number {

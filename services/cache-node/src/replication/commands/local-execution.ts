@@ -176,9 +176,11 @@ export class LocalExecution {
     const found = store.readInto(command.token, command, now, sink)
     const ofCache = isInspection ? undefined : counters.cacheReads.of(command.cache)
     if (ofCache !== undefined && found !== 'hit') {
-      counters.misses++
-      ofCache.misses++
-      if (!command.isDuplicate) ofCache.addMisses(found, 1, command)
+      if (!this.#defersMiss(command, found)) {
+        counters.misses++
+        ofCache.misses++
+        if (!command.isDuplicate) ofCache.addMisses(found, 1, command)
+      }
     } else if (ofCache !== undefined && !sink.isDeferred) {
       counters.hits++
       ofCache.hits++
@@ -190,6 +192,19 @@ export class LocalExecution {
     }
     if (found !== 'hit') return { outcome: misses[found], by: self }
     return own === undefined ? HIT_IN_SINK : { outcome: own.take(), by: self }
+  }
+
+  /** Returns whether a miss counts only if another client's load of the key fails, as that of a waiting `getOrSet`. */
+  #defersMiss(command: NodeCommand, reason: AbsenceReason): boolean {
+    if (!command.isWhole || command.isDuplicate) return false
+    const { leases, counters } = this.#options
+    const { cache } = command
+    return leases.deferMiss(command, this.#context.now, (bytes, count) => {
+      const ofCache = counters.cacheReads.of(cache)
+      counters.misses += count
+      ofCache.misses += count
+      ofCache.addMisses(reason, count, { bytes, from: 0, to: bytes.length })
+    })
   }
 }
 
