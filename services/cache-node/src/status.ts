@@ -297,8 +297,8 @@ export function largeCollectionsOf(
 export function explanationOf(node: FleetSource, cache: string, key: string): Explanation {
   const { ring, config } = node
   // A reload of the caches file cannot change this setting.
-  const { group } = locationOf(cache, key, groupsByHashTag(config.caches, cache))
-  const place = placeOf(node, key)
+  const { key: stored, group } = locationOf(cache, key, groupsByHashTag(config.caches, cache))
+  const place = placeOf(node, stored)
   return {
     cache,
     ...place,

@@ -1,5 +1,5 @@
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { checkCacheName, checkKey } from '@ringhold/sdk/internal/protocol'
+import { checkCacheName, checkKey, defaultLimits, longKeyBytesMax } from '@ringhold/sdk/internal/protocol'
 import type { Static } from 'typebox'
 import * as Type from 'typebox'
 import { rawKeyOf } from '../keys/exchange.ts'
@@ -42,13 +42,16 @@ export interface ExplainRouteOptions {
   readonly explain: (cache: string, key: string) => Explanation
 }
 
-/** GET /v1/explain/{cache}/{key} shows how a key maps to its owners. The key need not exist. */
+/**
+ * GET /v1/explain/{cache}/{key} shows how a key maps to its owners. The key need not exist. A long key is shortened, as
+ * the SDK and the Redis port store it.
+ */
 export const explainRoute: FastifyPluginCallbackTypebox<ExplainRouteOptions> = (app, { explain }, done) => {
   app.get('/v1/explain/:cache/:key', { schema }, async (request, reply) => {
     const { cache } = request.params
     const key = rawKeyOf(request.originalUrl)
     checkCacheName(cache)
-    checkKey(key)
+    checkKey(key, { ...defaultLimits, keyBytesMax: longKeyBytesMax })
     reply.header('cache-control', 'no-store')
     return explain(cache, key)
   })
