@@ -6,7 +6,7 @@ import { type Test, test } from '#tap'
 import { startFleet } from '../cli/ringhold.ts'
 import { RedisClient } from '../node/resp/redis-client.ts'
 import { startBrowser, withPage } from './browser.ts'
-import { answerDialogs, button, checkView, consoleOf, input, openView, press } from './console-page.ts'
+import { answerDialogs, button, checkView, consoleOf, input, openView, press, ttlField } from './console-page.ts'
 
 const listedKeys = (page: Page) => page.getByRole('table', { name: 'Keys' }).locator('tbody th').allTextContents()
 
@@ -187,11 +187,11 @@ test("the console's actions", async (t) => {
   await inCache('a TTL can be renewed to the number that is shown', 'ttl', async (t, page) => {
     const expiry = async () => Number((await client.cache('ttl').exportEntry('key'))?.expiresAt)
     await press(page, 'key', /^Version/)
-    await input(page, 'TTL in seconds').fill('600')
+    await ttlField(page).fill('600s')
     await press(page, 'Save', /^Saved/)
     const first = await expiry()
     await until(() => Date.now() > first - 599_000, 'the TTL has fallen by a second')
-    await input(page, 'TTL in seconds').fill(await input(page, 'TTL in seconds').inputValue())
+    await ttlField(page).fill(await ttlField(page).inputValue())
     await Promise.all([page.waitForResponse('**/entries/save'), button(page, 'Save').click()])
     t.ok((await expiry()) > first + 500)
   })

@@ -21,6 +21,7 @@ const brokenHeadings = `[...document.querySelectorAll('thead th')].flatMap((cell
 
 export const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true })
 export const input = (page: Page, name: string) => page.getByLabel(name, { exact: true })
+export const ttlField = (page: Page) => page.getByLabel(/^TTL/)
 export const headline = (page: Page, text: string | RegExp) => page.locator('#condition', { hasText: text }).waitFor()
 
 /** Clicks a button, and waits for the text that shows its result. */

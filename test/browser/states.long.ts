@@ -1,37 +1,18 @@
 /** Tests that the console explains every state that is not normal. */
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
+import { exec } from 'node:child_process'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
 import { Ringhold } from '@ringhold/sdk'
 import type { Page } from 'playwright-core'
 import { makeCertificates } from '#cli/fleet/certificates.js'
 import { startNode } from '#node/index.js'
 import { freePorts } from '#support/free-ports.ts'
 import { type Test, test } from '#tap'
+import { startConsole } from '../cli/console/start-console.ts'
 import { called, startFleet, stateFolder } from '../cli/ringhold.ts'
 import { endNode } from '../node/end-node.ts'
 import { startBrowser, withPage } from './browser.ts'
 import { button, checkView, consoleOf, headline, input, openView, press } from './console-page.ts'
-
-const bin = fileURLToPath(new URL('../../cli/bin/ringhold.js', import.meta.url))
-
-/** Runs `ringhold console`, and returns its address with the console key. */
-async function startConsole(t: Test, words: readonly string[], env: NodeJS.ProcessEnv = {}) {
-  const child = spawn(process.execPath, [bin, 'console', '--json', ...words], {
-    env: { ...process.env, RINGHOLD_STATE_DIR: stateFolder(t), ...env },
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
-  const exit = once(child, 'exit')
-  const stop = () => child.kill('SIGKILL') && exit
-  t.teardown(stop)
-  for await (const line of createInterface({ input: child.stdout })) {
-    const { url } = JSON.parse(line) as { url?: string }
-    if (url !== undefined) return { url, child, stop }
-  }
-  throw new Error('the console did not start')
-}
 
 /** Checks that a page shows a healthy fleet, and that it can add and edit a key. */
 async function useFleet(t: Test, page: Page, nodes: number): Promise<void> {
@@ -143,7 +124,10 @@ test('the console of a local fleet', async (t) => {
       t.match(await log.textContent(), `${lost.toLocaleString('en-US')} of the experiment's 5,000 keys were lost.`)
       await checkView(t, page, 'experiment')
       await page.unroute('**/supervisor')
+      const logged = await log.textContent()
       await page.reload()
+      await log.getByText('but no key has a replica').waitFor()
+      t.equal(await log.textContent(), logged, 'the log outlasts a reload')
       await press(
         page,
         'Start node-2',
@@ -173,6 +157,10 @@ test('the console of a local fleet', async (t) => {
         await page.getByText(/Start a node here, or run: RINGHOLD_STATE_DIR=\S+ .* start node-1$/).waitFor()
         t.equal(await page.getByRole('button', { name: /^Start node-/ }).count(), 3, view)
       }
+      const [, command] = /or run: (.*) start node-1$/.exec(await page.locator('.outage p').first().innerText())
+      const elsewhere = await promisify(exec)(`${command} --version`, { cwd: fleet.folder })
+      t.match(elsewhere.stdout, /^\d+\.\d+/, 'the command works in another folder')
+      t.notMatch(command, /npx/)
       await checkView(t, page, 'all nodes down')
       await press(page, 'Start node-1', 'node-1 joined the fleet')
       await press(page, 'Start node-2', 'node-2 joined the fleet')
@@ -229,7 +217,7 @@ test('the console reaches nodes through --address-map, and says when none respon
     await useFleet(t, page, 2)
     await Promise.all(nodes.map((node) => node.cut()))
     await headline(page, /^No node responds\.$/)
-    await page.getByText('connection refused').waitFor()
+    t.notMatch(await page.getByText('connection refused').textContent(), /npx/)
     t.notOk(await page.getByRole('table', { name: 'Keys' }).isVisible())
   }
   await withPage(t, browser, { use, allowsFailedRequests: true })

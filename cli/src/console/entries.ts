@@ -18,6 +18,7 @@ import {
 } from '@ringhold/sdk/internal/protocol'
 import { keyTypeOf } from '../fleet/key-type.ts'
 import { readStale, type StaleEntry } from '../fleet/stale-entries.ts'
+import { rewritesMax } from './collection-edits.ts'
 import { collectionPreviewOf, elementsOf, keyGone } from './collection-pages.ts'
 import { type EntryFacts, factsOf } from './entry-facts.ts'
 import { groupedKeysOf, groupPreviewOf } from './groups.ts'
@@ -122,13 +123,13 @@ export async function listEntries(cache: Cache, keys: readonly string[]): Promis
 
 /**
  * Applies an edit, and writes nothing if the edit has no changes. The result is `conflict` if the key no longer has the
- * version that the editor showed, or if a new key already exists.
+ * version that the editor showed, or if a new key already exists. An edit of only the TTL ends as `saveTtl` does.
  */
 export async function saveEntry(
   cache: Cache,
   key: string,
   edit: EntryEdit,
-): Promise<'saved' | 'unchanged' | 'conflict'> {
+): Promise<'saved' | 'unchanged' | 'conflict' | 'busy'> {
   const { version, value, contentType, ttlMs, tags } = edit
   if (ttlMs !== undefined && ttlMs !== null) checkTtlMs(ttlMs)
   if (version === undefined) {
@@ -137,7 +138,8 @@ export async function saveEntry(
     await checkValue(bytes, options.contentType)
     return (await cache.set(key, bytes, options)).stored ? 'saved' : 'conflict'
   }
-  if ([value, contentType, ttlMs, tags].every((field) => field === undefined)) {
+  if ([value, contentType, tags].every((field) => field === undefined)) {
+    if (ttlMs !== undefined) return saveTtl(cache, key, ttlMs)
     return (await cache.getBytes(key))?.version === version ? 'unchanged' : 'conflict'
   }
   const stored = await cache.exportEntry(key)
@@ -145,6 +147,24 @@ export async function saveEntry(
   const entry = edited(stored, edit)
   if (value !== undefined || contentType !== undefined) await checkValue(entry.value, unmarkedType(entry.contentType))
   return (await cache.importEntry(key, entry, { ifVersion: version }))?.stored ? 'saved' : 'conflict'
+}
+
+/**
+ * Changes the TTL of whatever value the key has now. The result is `conflict` if it has none that can be edited. `touch`
+ * would apply the cache's default in place of no expiry, and can end a stale period, so those edits rewrite the key. They
+ * end with `busy` if every attempt meets another client's write.
+ */
+async function saveTtl(cache: Cache, key: string, ttlMs: number | null): Promise<'saved' | 'conflict' | 'busy'> {
+  for (let attempt = 0; attempt < rewritesMax; attempt++) {
+    const current = await cache.getBytes(key)
+    const stored = await cache.exportEntry(key)
+    if (!current || !stored || factsOf(current.value, current.contentType, current.ttlMs)) return 'conflict'
+    if (ttlMs !== null && staleMsOf(stored.contentType) === undefined)
+      return (await cache.touch(key, { ttlMs })) ? 'saved' : 'conflict'
+    if ((await cache.importEntry(key, edited(stored, { ttlMs }), { ifVersion: current.version }))?.stored)
+      return 'saved'
+  }
+  return 'busy'
 }
 
 function edited(stored: ExportedEntry, edit: EntryEdit): ExportedEntry {

@@ -1,8 +1,10 @@
 /** Explains why the console has no snapshot of its fleet, and what the user can do about it. */
 import { resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import type { RingholdError } from '@ringhold/sdk/internal/protocol'
 import { errorCodeOf } from '../exit-code.ts'
 import { ownCommand } from '../fleet/own-command.ts'
+import { home } from '../home.ts'
 import { shellSyntax } from '../local-fleet/shell-syntax.ts'
 import type { NodeRecord } from '../local-fleet/state-folder.ts'
 import { messageOf } from '../output/advice.ts'
@@ -32,7 +34,8 @@ export function lossOf(error: Error, hasToken: boolean, processes: readonly Loca
   const [first] = processes
   if (first === undefined) {
     const advice = 'Check that the nodes are running, and that the console can reach them. It keeps trying.'
-    return { text: 'No node responds.', advice, detail: messageOf(error) }
+    const detail = messageOf(error).replace(`run: ${ownCommand()}`, () => `run: ${commandForAnyFolder()}`)
+    return { text: 'No node responds.', advice, detail }
   }
   if (processes.every(({ phase }) => phase !== 'running' && phase !== 'frozen')) {
     const advice = `The entries in their memory are gone. Start a node here, or run: ${localCommand()} start ${first.name}`
@@ -50,5 +53,12 @@ export function lossOf(error: Error, hasToken: boolean, processes: readonly Loca
 function localCommand(): string {
   const folder = process.env.RINGHOLD_STATE_DIR
   const { assign, quote } = shellSyntax()
-  return folder ? `${assign('RINGHOLD_STATE_DIR', quote(resolve(folder)))} ${ownCommand()}` : ownCommand()
+  const command = commandForAnyFolder()
+  return folder ? `${assign('RINGHOLD_STATE_DIR', quote(resolve(folder)))} ${command}` : command
+}
+
+/** Returns a command for this CLI. The page's reader may be in any folder, where npx would not find the CLI. */
+function commandForAnyFolder(): string {
+  if (ownCommand() === 'ringhold') return 'ringhold'
+  return `node ${shellSyntax().quote(fileURLToPath(new URL('bin/ringhold.js', home)))}`
 }

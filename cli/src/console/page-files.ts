@@ -20,7 +20,7 @@ const staticRoutes: readonly [path: RegExp, folder: URL, type: string][] = [
   [/^\/(style\.css)$/, sources, 'text/css; charset=utf-8'],
   [/^\/(icon\.svg)$/, sources, 'image/svg+xml'],
   [
-    /^\/((?:console\/browser\/[a-z-]+|console\/(?:json-layout|key-search|refusal-watch)|diagnosis\/miss-(?:causes|prefixes)|key-pattern|output\/format|fleet\/cache-totals|doctor\/(?:keyspace|large-collections|oversized-keys))\.js)$/,
+    /^\/((?:console\/browser\/[a-z-]+|console\/(?:json-layout|key-search|name-text|refusal-watch)|diagnosis\/miss-(?:causes|prefixes)|key-pattern|output\/format|fleet\/cache-totals|doctor\/(?:keyspace|large-collections|oversized-keys))\.js)$/,
     compiled,
     'text/javascript; charset=utf-8',
   ],

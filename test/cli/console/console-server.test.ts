@@ -195,7 +195,7 @@ test('the feed of a local fleet names its processes, and never advises starting 
   t.match(starting.loss, { text: 'No node responds.', detail: /connection refused\)$/ })
   record.phase = 'stopped'
   const { loss } = await feedWhen(console, ({ loss }) => loss?.areAllDown)
-  t.match(loss, { text: 'All nodes are down.', advice: / start node-1$/ })
+  t.match(loss, { text: 'All nodes are down.', advice: /run: node \S+\/bin\/ringhold\.js start node-1$/ })
 })
 
 test('the feed reaches nodes through the address map, and shows their advertised URLs', async (t) => {

@@ -1,5 +1,6 @@
 import { Ringhold, typedJson } from '@ringhold/sdk'
 import * as fc from 'fast-check'
+import { rewritesMax } from '#cli/console/collection-edits.js'
 import { decode, type EntryEdit, encode, listEntries, readEntry, saveEntry } from '#cli/console/entries.js'
 import { locateKey } from '#cli/console/key-location.js'
 import { test } from '#tap'
@@ -64,6 +65,37 @@ test('a value is saved as JSON only if the SDK can read it', async (t) => {
   t.equal(await save({ value: '{}' }), 'saved')
 })
 
+test('a change of only the TTL applies to the current value, unless the key is gone or a lock', async (t) => {
+  const node = await addNode(t, [], 'n1')
+  await using cache = await Ringhold.connect({ nodes: [node.clientUrl], timeoutMs: 20_000 })
+  await cache.set('n', 1, { tags: ['t'] })
+  const { version } = await readEntry(cache, 'n')
+  await cache.increment('n')
+  for (const ttlMs of [3_600_000, null]) {
+    t.equal(await saveEntry(cache, 'n', { version, ttlMs }), 'saved')
+    const entry = await readEntry(cache, 'n')
+    t.strictSame([entry.value, entry.tags, entry.ttlMs > 3_000_000], ['2', ['t'], ttlMs !== null])
+  }
+
+  let writes = 0
+  const busy = {
+    getBytes: (key) => cache.getBytes(key),
+    exportEntry: (key) => cache.increment(key).then(() => ++writes && cache.exportEntry(key)),
+    importEntry: (...given) => cache.importEntry(...given),
+    touch: (...given) => cache.touch(...given),
+  }
+  t.equal(await saveEntry(busy, 'n', { version, ttlMs: 60_000 }), 'saved', 'a new TTL needs no quiet moment')
+  t.strictSame([await saveEntry(busy, 'n', { version, ttlMs: null }), writes], ['busy', 1 + rewritesMax])
+  t.equal(await cache.get('n'), 2 + writes, 'no increment is lost')
+
+  await cache.getOrSet('loaded', () => 1, { ttlMs: 3_600_000, staleMs: 5_000 })
+  await saveEntry(cache, 'loaded', { version, ttlMs: 60_000 })
+  t.match((await cache.exportEntry('loaded')).contentType, 'stale-ms=5000')
+  const edit = { version, ttlMs: 60_000 }
+  t.equal(await saveEntry(cache, 'gone', edit), 'conflict')
+  await cache.withLock('lock', async () => t.equal(await saveEntry(cache, 'lock', edit), 'conflict'))
+})
+
 test('a key is located at the entry in which a node stores it', async (t) => {
   const node = await addNode(t, [], 'n1', { respPort: 0 })
   const client = await Ringhold.connect({ nodes: [node.clientUrl], cache: 'db16' })
@@ -73,6 +105,8 @@ test('a key is located at the entry in which a node stores it', async (t) => {
     await redis.all('SELECT 16', 'FLUSHDB', ['SET', Buffer.from(name).toString('latin1'), '1'])
     const { key, group = key, groups } = await locateKey('db16', name)
     t.strictSame([(await client.keys().next()).value, groups], [group, true], name.slice(0, 9))
+    const explained = await (await fetch(`${node.clientUrl}/v1/explain/db16/${encodeURIComponent(name)}`)).json()
+    t.strictSame([explained.key, explained.group?.key ?? key], [key, group], 'the node explains the same entries')
   }
   t.strictSame(await locateKey('db15', 'bin\uf7ff'), { key: 'bin\uf7ff', groups: undefined })
 })

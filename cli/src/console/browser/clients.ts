@@ -34,7 +34,7 @@ export function clients(live: Live): QuestionView {
   const view = questionView(live, {
     question: 'clients',
     fields: [field('Top connections by', ranking)],
-    query: () => ({ sort: ranking.value }),
+    inputs: { sort: ranking },
     action: 'Refresh',
     loadingText: 'Loading the connections …',
     parts: [table.element],

@@ -140,6 +140,9 @@ export class CollectionView {
   }
 }
 
+/** The table leaves out the middle of a longer name. The form shows all of it. */
+const nameCharsMax = 200
+
 function columnsOf({ type }: CollectionKey, open: (row: ElementRow) => void): TableColumn<ElementRow>[] {
   const column = (title: string, classes: string, textOf: (row: ElementRow) => string | undefined) => ({
     title,
@@ -150,7 +153,9 @@ function columnsOf({ type }: CollectionKey, open: (row: ElementRow) => void): Ta
     title: type === 'hash' ? 'Field' : 'Member',
     create: (row: ElementRow) => {
       const { text, format } = row.name
-      const button = keyButton(text.trim() === '' ? `“${shortText(row.name)}”` : shortText(row.name), () => open(row))
+      const shown =
+        text.length > nameCharsMax ? `${text.slice(0, nameCharsMax / 2)}…${text.slice(-nameCharsMax / 2)}` : text
+      const button = keyButton(text === '' ? '“”' : shown, () => open(row))
       return el(
         'span',
         {},

@@ -1,6 +1,7 @@
 /** The form that adds, changes or removes one field of a hash, or one member of a set or a sorted set. */
 import type { ElementEdit, ElementResult } from '../collection-edits.ts'
 import type { ElementPage, ElementRow } from '../collection-pages.ts'
+import { nameText } from '../name-text.ts'
 import type { Cell } from '../value-text.ts'
 import { actionButton, failSave, guarded } from './actions.ts'
 import { el, field } from './elements.ts'
@@ -62,7 +63,7 @@ export function elementForm(live: Live, options: ElementFormOptions): ElementFor
 
   const send = (edit: Omit<ElementEdit, 'type'>) =>
     status.run('Saving …', async () => {
-      const question = `This is the last ${noun}. Remove it, and delete the key “${visibleText(collection.key)}”?`
+      const question = `This is the last ${noun}. Remove it, and delete the key “${nameText(collection.key)}”?`
       if (edit.action === 'remove' && (await readSize()) === 1 && !confirm(question)) return 'Nothing was removed.'
       const reply = await live
         .ask<ElementResult>('POST', '/collections/element', { ...collection, ...edit })

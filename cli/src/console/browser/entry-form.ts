@@ -1,9 +1,11 @@
 /** The form for viewing, editing and deleting one entry. Saving sends only the fields that the user has changed. */
-import { plural } from '../../output/format.ts'
+
+import { durationText, parseDuration, plural } from '../../output/format.ts'
 import type { SettingsEdit } from '../collection-edits.ts'
 import type { EntryEdit, ShownEntry } from '../entries.ts'
 import type { EntryFacts } from '../entry-facts.ts'
 import { brokenJsonReason, type FormattedJson, formatJson, isJsonType } from '../json-layout.ts'
+import { nameText } from '../name-text.ts'
 import { actionButton, failSave, failWith, guarded, mayDiscard } from './actions.ts'
 import { CollectionView } from './collection-view.ts'
 import { nounOf } from './element-form.ts'
@@ -81,7 +83,7 @@ export class EntryForm {
   /** Holds the table of a collection, or the facts about a limiter or a lock, in place of the Value field. */
   readonly #contents = el('div')
   readonly #type = el('input', { id: 'entry-type', placeholder: 'text/plain', autocomplete: 'off' })
-  readonly #ttl = el('input', { id: 'entry-ttl', type: 'number', min: '0.001', step: 'any', placeholder: 'none' })
+  readonly #ttl = el('input', { id: 'entry-ttl', autocomplete: 'off', spellcheck: 'false' })
   readonly #tags = el('textarea', { id: 'entry-tags', rows: '2', placeholder: 'one per line', spellcheck: 'false' })
   readonly #status = new StatusLine()
   readonly #save: HTMLButtonElement
@@ -93,7 +95,7 @@ export class EntryForm {
   )
   /** The text of each field right after the entry was loaded, from which the form tells what the user has changed. */
   #loaded = new Map<Field, string>()
-  /** Whether the user has typed a TTL. The same number counts as a change, because the entry's TTL has fallen since. */
+  /** Whether the user has typed a TTL. The same duration counts as a change, because the entry's TTL has fallen since. */
   #isTtlTyped = false
   #target: Target = { cache: '' }
 
@@ -116,7 +118,7 @@ export class EntryForm {
         'div',
         { class: 'row fields' },
         field('Content type', this.#type),
-        field('TTL in seconds', this.#ttl),
+        field('TTL, such as 30s or 2h', this.#ttl),
         field('Tags', this.#tags),
       ),
       this.#status.element,
@@ -206,7 +208,14 @@ export class EntryForm {
   #refresh(): Promise<void> {
     // A reload drops the edits of a collection's element too.
     if (this.#target.view?.isEdited) this.#target.view = undefined
-    return this.#status.run('Loading the entry …', () => this.#load(this.#target))
+    const target = this.#target
+    return this.#status.run('Loading the entry …', () =>
+      this.#load(target).catch((error: Error) => {
+        // The fields must not keep the discarded edits, or the value of a key that is gone.
+        if (target === this.#target) this.#show(undefined)
+        throw error
+      }),
+    )
   }
 
   #read({ cache, key }: Target): Promise<ShownEntry> {
@@ -238,7 +247,8 @@ export class EntryForm {
     this.#value.rows = Math.max(valueLines.min, this.#value.value.split('\n', valueLines.max).length)
     this.#value.setSelectionRange(0, 0)
     this.#type.value = entry?.contentType ?? ''
-    this.#ttl.value = entry?.ttlMs === undefined ? '' : String(Math.ceil(entry.ttlMs / 1000))
+    this.#ttl.value = entry?.ttlMs === undefined ? '' : durationText(1000 * Math.ceil(entry.ttlMs / 1000))
+    this.#ttl.placeholder = key === undefined ? defaultTtlText(this.#live, cache) : 'none'
     this.#tags.value = entry?.tags.map(tagText).join('\n') ?? ''
     const fields = [this.#key, this.#value, this.#type, this.#ttl, this.#tags]
     this.#loaded = new Map(fields.map((field) => [field, field.value]))
@@ -305,7 +315,7 @@ export class EntryForm {
     const result = await saving.catch(failSave)
     if (result === 'busy')
       throw new Error(
-        'Not saved: removing a tag or the TTL rewrites the key, and other clients keep changing it. Try again when it is less busy.',
+        'Not saved: this change rewrites the key, and other clients keep changing it. Try again when it is less busy.',
       )
     if (result === 'conflict') {
       const cause = target.entry ? 'the key was changed or deleted after you opened it' : 'the key already exists'
@@ -331,7 +341,7 @@ export class EntryForm {
   async #twinNote(cache: string, key: string): Promise<string> {
     const { group, groups } = await this.#live.locate(cache, key).catch(failWith('Saving failed.'))
     if (group === undefined || !groups) return ''
-    return ` Redis clients do not see this key, because they keep their key of that name in the group ${visibleText(group)}.`
+    return ` Redis clients do not see this key, because they keep their key of that name in the group ${nameText(group)}.`
   }
 
   /** Saves an edit. A changed TTL, as in a sliding session, gives the key a new version but is not a conflict. */
@@ -351,12 +361,11 @@ export class EntryForm {
   #edit(): EntryEdit {
     const { entry, json } = this.#target
     const isChanged = (field: Field) => this.#isChanged(field)
-    const ttlMs = this.#ttl.value === '' ? null : Math.round(this.#ttl.valueAsNumber * 1000)
     return {
       ...(entry && { version: entry.version, encoding: entry.encoding }),
       ...(isChanged(this.#value) && { value: json?.restore(this.#value.value) ?? this.#value.value }),
       ...(isChanged(this.#type) && { contentType: this.#type.value.trim() }),
-      ...(isChanged(this.#ttl) && { ttlMs }),
+      ...(isChanged(this.#ttl) && { ttlMs: ttlMsIn(this.#ttl.value) }),
       ...(isChanged(this.#tags) && { tags: tagsIn(this.#tags.value) }),
     }
   }
@@ -411,7 +420,7 @@ function jsonDoubtOf({ entry }: Target, { value, contentType }: EntryEdit): stri
 }
 
 function nameOf({ cache, key = '' }: Target): string {
-  return `“${visibleText(key)}” in cache “${cache}”`
+  return `“${nameText(key)}” in cache “${cache}”`
 }
 
 /** Returns a reminder if the form of a collection's element has edits, which Save TTL and tags leaves out. */
@@ -432,6 +441,24 @@ function summaryOf({ version, bytes, ttlMs, state }: ShownEntry): string {
 function factList({ rows }: EntryFacts): HTMLElement {
   const items = rows.map(([title, text]) => el('div', {}, el('dt', {}, title), el('dd', {}, visibleText(text))))
   return el('dl', { class: 'facts' }, ...items)
+}
+
+/** Returns what an empty TTL means for a new key. */
+function defaultTtlText({ picture }: Live, cache: string): string {
+  const total = picture?.contents?.caches.find(({ name }) => name === cache)
+  if (total === undefined && picture?.contents?.truncated !== false) return "the cache's default"
+  const ttlMs = total?.settings.ttlMs
+  return ttlMs === undefined ? 'none' : `${durationText(ttlMs)}, the cache's default`
+}
+
+/** Returns the TTL that the user has typed, or null for none. Like `--ttl`, it needs a unit. */
+function ttlMsIn(text: string): number | null {
+  if (text.trim() === '') return null
+  const ms = parseDuration(text)
+  if (ms > 0) return ms
+  throw new Error(
+    `Not saved: the TTL must be a positive duration with a unit, such as 500ms, 60s, 5m, 1.5h or 7d, not “${visibleText(text)}”.`,
+  )
 }
 
 /** Returns a tag as one line of the Tags field. A tag that would not survive as a plain line becomes a JSON string. */

@@ -14,6 +14,8 @@ export const keysToWrite = 5_000
 
 const keysAtOnce = 500
 const linesMax = 30
+/** The name of the log in the tab's session storage, where it outlasts a reload. */
+const logName = 'ringhold-experiment-log'
 /** Timeout for counting the keys, which waits for every node. */
 const countMsMax = 3_000
 
@@ -38,7 +40,7 @@ interface Step {
 
 export class Experiment {
   /** The log, newest line first. */
-  lines: readonly LogLine[] = []
+  lines: readonly LogLine[] = JSON.parse(sessionStorage.getItem(logName) ?? '[]')
   readonly #live: Live
   /** The nodes whose start or end the fleet has not noticed yet, by name. */
   readonly #awaited = new Map<string, Step & { readonly isStart: boolean }>()
@@ -55,6 +57,7 @@ export class Experiment {
 
   log(text: string): void {
     this.lines = [{ id: (this.lines[0]?.id ?? 0) + 1, at: Date.now(), text }, ...this.lines].slice(0, linesMax)
+    sessionStorage.setItem(logName, JSON.stringify(this.lines))
   }
 
   async write(): Promise<void> {

@@ -1,24 +1,28 @@
 /** Shows the names of caches and keys, and links them to the Keys view. */
 import type { KeyQuery } from '../key-search.ts'
+import { nameText } from '../name-text.ts'
 import { el } from './elements.ts'
 import type { Wanted } from './live.ts'
 
-/**
- * Escapes the characters of a user's text that would be invisible or reorder the text. The nodes store a byte of a binary
- * key as the private-use character U+F700 + byte, which is shown as that byte. Spaces are
- * escaped only if the text has nothing else.
- */
+/** A button shows a name of up to this many characters whole. */
+const wholeCharsMax = 128
+/** The number of characters at the end of a longer name that stay visible. */
+const endChars = 20
+
+/** Escapes the characters that would be invisible or reorder a value or a sentence. A name needs `nameText` instead. */
 export function visibleText(text: string): string {
-  const invisible = text.trim() === '' ? /\s/g : /[\p{Cc}\p{Bidi_Control}\uf700\uf780-\uf7ff]/gu
-  return text.replace(invisible, (character) => {
-    const hex = character.charCodeAt(0).toString(16).padStart(4, '0')
-    return /[\uf780-\uf7ff]/.test(character) ? `\\x${hex.slice(2)}` : `\\u${hex}`
-  })
+  return text.replace(text.trim() === '' ? /\s/g : /[\p{Cc}\p{Bidi_Control}\uf700\uf780-\uf7ff]/gu, nameText)
 }
 
 export function keyButton(name: string, click: () => void): HTMLElement {
-  const text = visibleText(name)
-  return el('button', { type: 'button', class: 'plain key', title: text, click }, text)
+  const text = nameText(name)
+  const button = el('button', { type: 'button', class: 'plain key', title: text, click }, text)
+  const characters = [...text]
+  if (characters.length <= wholeCharsMax) return button
+  const [start, end] = [characters.slice(0, -endChars).join(''), characters.slice(-endChars).join('')]
+  button.replaceChildren(el('span', { class: 'cut' }, start), end)
+  button.ariaLabel = text
+  return button
 }
 
 /** Creates a button that opens a cache or a key in the Keys view. */

@@ -1,9 +1,11 @@
 /** The table of the Keys view. */
+
 import { bytesText } from '../../output/format.ts'
 import type { ShownEntry } from '../entries.ts'
+import { nameText } from '../name-text.ts'
 import { setText } from './elements.ts'
 import { timeText } from './entry-form.ts'
-import { keyButton, visibleText } from './key-links.ts'
+import { keyButton } from './key-links.ts'
 import type { Live } from './live.ts'
 import { nodeName } from './node-name.ts'
 import { numberColumn, Table, textColumn } from './table.ts'
@@ -18,7 +20,7 @@ export function keyTable(
   live: Live,
   open: (key: string) => void,
 ): Table<KeyRow & { readonly owners: readonly string[] }> {
-  const tagsText = ({ tags = [] }: KeyRow) => visibleText(tags.join(', '))
+  const tagsText = ({ tags = [] }: KeyRow) => tags.map(nameText).join(', ')
   return new Table({
     label: 'Keys',
     class: 'entries',

@@ -2,14 +2,16 @@
  * The Keys view: search a cache by prefix or glob pattern, and view, edit or delete its entries. The list, the editor and
  * every action belong to the cache that the form shows.
  */
+
 import { listText, plural } from '../../output/format.ts'
 import type { ListedEntry } from '../entries.ts'
 import type { LocatedKey } from '../key-location.ts'
 import type { KeyQuery, KeySearch } from '../key-search.ts'
+import { nameText } from '../name-text.ts'
 import { actionButton, failWith, guarded } from './actions.ts'
 import { el, field, type ViewPart } from './elements.ts'
 import { EntryForm } from './entry-form.ts'
-import { keyButton, keysFragmentOf, visibleText, wantedIn } from './key-links.ts'
+import { keyButton, keysFragmentOf, wantedIn } from './key-links.ts'
 import { type KeyRow, keyTable } from './key-table.ts'
 import type { Live } from './live.ts'
 import { SelectedKeys, skippedNote } from './selected-keys.ts'
@@ -60,7 +62,7 @@ export function keys(live: Live): ViewPart {
   let hadEdits = false
 
   const buttonOf = (key: string | undefined) =>
-    [...table.element.querySelectorAll('button')].find(({ title }) => key !== undefined && title === visibleText(key))
+    [...table.element.querySelectorAll('button')].find(({ title }) => key !== undefined && title === nameText(key))
   const showRows = () => {
     const ring = live.picture && live.ringOf(live.picture)
     drawnRing = ring
@@ -148,7 +150,7 @@ export function keys(live: Live): ViewPart {
     refresh()
     return true
   }
-  const find = () => select(cache.value, { by: by.value as KeyQuery['by'], text: text.value })
+  const find = () => select(cache.value.trim(), { by: by.value as KeyQuery['by'], text: text.value })
 
   const deleteMatches = async () => {
     if (!find()) return
@@ -166,7 +168,7 @@ export function keys(live: Live): ViewPart {
   }
   const invalidate = async () => {
     const body = { cache: selection.cache, tag: tag.value }
-    const object = `the tag “${visibleText(body.tag)}” in cache “${body.cache}”`
+    const object = `the tag “${nameText(body.tag)}” in cache “${body.cache}”`
     if (!confirm(`Delete all keys with ${object}? They cannot be counted first.`)) return
     await tagStatus.run(`Invalidating ${object} …`, async () => {
       await live
@@ -179,7 +181,7 @@ export function keys(live: Live): ViewPart {
   }
   const submit = (event: Event) => {
     event.preventDefault()
-    find()
+    if (find()) form.reread()
   }
   /** Shows what the address names. A bare `#keys` returns to the view as the user has left it. */
   const navigate = () => {

@@ -31,7 +31,7 @@ export function memory(live: Live): QuestionView {
   const view = questionView(live, {
     question: 'memory',
     fields: [field('Cache', cache), field('Key prefix', prefix)],
-    query: () => ({ cache: cache.value, prefix: prefix.value }),
+    inputs: { cache, prefix },
     action: 'Scan',
     idleText: 'Select Scan to find the largest prefixes and keys. The nodes visit every key, but transfer no values.',
     loadingText: 'Scanning the keys …',

@@ -1,11 +1,13 @@
 /** The view that answers "Why is my hit ratio low?", as `ringhold misses` does. */
+
 import { causeTitles, missCauses } from '../../diagnosis/miss-causes.ts'
 import { type MissGroup, noPrefixText, type PrefixMisses } from '../../diagnosis/miss-prefixes.ts'
 import type { CacheMisses } from '../../diagnosis/misses.ts'
 import { countText, percentText } from '../../output/format.ts'
+import { nameText } from '../name-text.ts'
 import { el, field, setText } from './elements.ts'
 import { timeText } from './entry-form.ts'
-import { keysLink, visibleText } from './key-links.ts'
+import { keysLink } from './key-links.ts'
 import type { Live } from './live.ts'
 import { filterInput, type QuestionView, questionView } from './question.ts'
 import { numberColumn, shareColumn, Table, type TableColumn, textColumn } from './table.ts'
@@ -29,7 +31,7 @@ export function misses(live: Live): QuestionView {
   const view = questionView(live, {
     question: 'misses',
     fields: [field('Cache', cache)],
-    query: () => ({ cache: cache.value }),
+    inputs: { cache },
     action: 'Refresh',
     loadingText: 'Loading the recent misses …',
     parts: [caches.element, prefixPart],
@@ -91,7 +93,7 @@ function prefixTable(): Table<PrefixRow> {
         title: 'Prefix',
         class: 'medium',
         value: ({ prefix }) => prefix,
-        create: ({ prefix }) => (prefix === undefined ? el('i', {}, 'other') : el('code', {}, visibleText(prefix))),
+        create: ({ prefix }) => (prefix === undefined ? el('i', {}, 'other') : el('code', {}, nameText(prefix))),
       },
       shareColumn('Share', ({ share }) => share, 'slim'),
       numberColumn('Misses', ({ misses }) => misses, countText, 'slim'),

@@ -1,6 +1,7 @@
 /** The common part of the Diagnose views: a form that requests an answer, its status, the answer and its notes. */
 import type { Answer, Question } from '../answers.ts'
 import type { FleetSnapshot } from '../fleet-snapshot.ts'
+import { AddressFields, type Fields } from './address-fields.ts'
 import { type Component, el } from './elements.ts'
 import type { Live } from './live.ts'
 import { StatusLine } from './status-line.ts'
@@ -8,11 +9,14 @@ import { StatusLine } from './status-line.ts'
 export interface QuestionOptions<Q extends Question> {
   readonly question: Q
   readonly fields: readonly HTMLElement[]
-  /** Returns the request's parameters, from the form's fields. */
-  readonly query: () => Record<string, string>
+  /** The controls of those fields, by the name of the request's parameter. */
+  readonly inputs: Fields
   readonly action: string
   readonly loadingText: string
-  /** The text to show until the user submits the form. Without it, the view requests its answer when it opens. */
+  /**
+   * The text to show until the user submits the form. Without it, the view requests its answer when it opens, and keeps
+   * its fields in the address.
+   */
   readonly idleText?: string
   /** The elements that show an answer. */
   readonly parts: readonly HTMLElement[]
@@ -26,7 +30,8 @@ export interface QuestionView extends Component<FleetSnapshot> {
 }
 
 export function questionView<Q extends Question>(live: Live, options: QuestionOptions<Q>): QuestionView {
-  const { idleText } = options
+  const { idleText, inputs } = options
+  const address = idleText === undefined ? new AddressFields(options.question, inputs) : undefined
   const status = new StatusLine()
   const notes = el('div')
   const result = el('div', { hidden: '' }, notes, ...options.parts)
@@ -35,8 +40,10 @@ export function questionView<Q extends Question>(live: Live, options: QuestionOp
     // The previous answer is hidden, because it may be for another query.
     if (result.contains(document.activeElement)) button.focus()
     result.hidden = true
+    if (inputs.cache) inputs.cache.value = inputs.cache.value.trim()
+    address?.write()
     void status.run(options.loadingText, async (signal) => {
-      const query = options.query()
+      const query = Object.fromEntries(Object.entries(inputs).map(([name, { value }]) => [name, value]))
       const path = `/answers/${options.question}?${new URLSearchParams(query)}`
       // A browser has six connections to the console for all its tabs, so tabs take turns with each slow question.
       const answer = await navigator.locks.request(options.question, { signal }, () =>
@@ -51,8 +58,7 @@ export function questionView<Q extends Question>(live: Live, options: QuestionOp
     event.preventDefault()
     ask()
   }
-  if (idleText === undefined) ask()
-  else status.show(idleText)
+  status.show(idleText ?? '')
   return {
     element: el(
       'section',
@@ -62,7 +68,9 @@ export function questionView<Q extends Question>(live: Live, options: QuestionOp
       result,
     ),
     ask,
-    update: () => undefined,
+    update: () => {
+      if (address?.read()) ask()
+    },
     close: () => {
       status.abort()
       if (result.hidden) status.show(idleText ?? '')

@@ -1,10 +1,11 @@
 /** The part of the Overview that lists what the nodes have refused, with the reasons that `doctor` gives. */
+
 import { type OversizedKey, oversizedAdvice } from '../../doctor/oversized-keys.ts'
 import type { Refusal, RefusalList } from '../../doctor/refusals.ts'
 import { countText } from '../../output/format.ts'
 import type { FleetSnapshot } from '../fleet-snapshot.ts'
+import { nameText } from '../name-text.ts'
 import { type Component, el, KeyedList, setText } from './elements.ts'
-import { visibleText } from './key-links.ts'
 import { numberColumn, Table, textColumn } from './table.ts'
 
 const titles: Readonly<Record<RefusalList['code'], string>> = {
@@ -20,7 +21,7 @@ export function refusalsPart(): Component<FleetSnapshot> {
     label: 'Writes that were too large',
     keyOf: ({ cache, key = '' }) => `${cache}/${key}`,
     columns: [
-      textColumn('Key', ({ key = '–' }) => visibleText(key)),
+      textColumn('Key', ({ key = '–' }) => nameText(key)),
       textColumn('Cache', ({ cache }) => cache),
       numberColumn('Refusals', ({ count }) => count),
     ],

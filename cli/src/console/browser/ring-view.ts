@@ -1,10 +1,12 @@
 /** The Ring view: token ownership, the route of a given key, and the most recent ring change. */
+
 import { hash32, moves, type Ring, tokenCount } from '@ringhold/sdk/ring'
 import { countText, percentText, plural } from '../../output/format.ts'
 import type { FleetSnapshot } from '../fleet-snapshot.ts'
 import type { LocatedKey } from '../key-location.ts'
+import { nameOfText, nameText } from '../name-text.ts'
+import { AddressFields } from './address-fields.ts'
 import { type Component, el, field, setText } from './elements.ts'
-import { visibleText } from './key-links.ts'
 import type { Live } from './live.ts'
 import { chip, nodeName } from './node-name.ts'
 import { RingCanvas } from './ring-canvas.ts'
@@ -26,6 +28,7 @@ export function ringView(live: Live): Component<FleetSnapshot> {
   const typed = { autocomplete: 'off', spellcheck: 'false', input: () => void find() }
   const cache = el('input', { id: 'ring-cache', value: 'default', list: 'caches', ...typed })
   const input = el('input', { id: 'ring-key', placeholder: 'user:42', ...typed })
+  const address = new AddressFields('ring', { cache, key: input })
   const status = new StatusLine()
   const way = el('ol', { class: 'way' })
   const outsideWay = el('ol', { class: 'way-outside' })
@@ -58,9 +61,10 @@ export function ringView(live: Live): Component<FleetSnapshot> {
 
   const find = () =>
     status.run('', async (signal) => {
-      const typedKey = input.value
+      address.write()
+      const typedKey = nameOfText(input.value)
       try {
-        location = await live.locate(cache.value, typedKey, signal)
+        location = await live.locate(cache.value.trim(), typedKey, signal)
         return reasonOf(typedKey, location)
       } catch (error) {
         if (!signal.aborted) location = undefined
@@ -107,6 +111,7 @@ export function ringView(live: Live): Component<FleetSnapshot> {
       ),
     ),
     update: (fleet) => {
+      if (address.read()) void find()
       silent = new Set(fleet.nodes.filter(({ status }) => status === 'unreachable').map(({ name }) => name))
       const before = ring
       ring = live.ringOf(fleet)
@@ -129,14 +134,12 @@ export function ringView(live: Live): Component<FleetSnapshot> {
 /** Returns the sentences that explain why a key is not stored under the name that was typed. */
 function reasonOf(typed: string, { key, group, groups }: LocatedKey): string {
   const reasons = [
-    key === typed
-      ? []
-      : `This key is too long, so it is stored as its start and a hash: …${visibleText(key.slice(-80))}.`,
+    key === typed ? [] : `This key is too long, so it is stored as its start and a hash: …${nameText(key.slice(-80))}.`,
     group === undefined
       ? []
       : groups
-        ? `This name stands for two separate keys. Redis clients store theirs in the group ${visibleText(group)}, which the dot marks.`
-        : `This page cannot see whether the cache groups by hash tag. If it does, Redis clients store this key in ${visibleText(group)}.`,
+        ? `This name stands for two separate keys. Redis clients store theirs in the group ${nameText(group)}, which the dot marks.`
+        : `This page cannot see whether the cache groups by hash tag. If it does, Redis clients store this key in ${nameText(group)}.`,
   ]
   return reasons.flat().join(' ')
 }

@@ -1,10 +1,11 @@
 /** The keys that a search selects in a cache: how they are listed, counted and deleted. */
+
 import { skippedText } from '../../key-pattern.ts'
 import { countText, plural } from '../../output/format.ts'
 import type { LocatedKey } from '../key-location.ts'
 import { type KeyPage, type KeyQuery, KeySearch } from '../key-search.ts'
+import { nameText } from '../name-text.ts'
 import { failWith } from './actions.ts'
-import { visibleText } from './key-links.ts'
 import { cachePath, type Live } from './live.ts'
 
 const keysPerCount = 10_000
@@ -118,7 +119,7 @@ export class SelectedKeys {
     const keys = count === 0 ? 'no keys' : `${isExact ? '' : 'at least '}${plural(count, 'key')}`
     if (text === '' && !isExact) return `all keys (at least ${countText(count)}) in cache “${this.cache}”`
     if (text === '') return `${count > 1 ? 'all ' : ''}${keys} in cache “${this.cache}”`
-    const quoted = visibleText(text.slice(0, quotedChars)) + (text.length > quotedChars ? '…' : '')
+    const quoted = nameText(text.slice(0, quotedChars)) + (text.length > quotedChars ? '…' : '')
     return `${keys} ${by === 'prefix' ? 'starting with' : 'matching'} “${quoted}” in cache “${this.cache}”`
   }
 }

@@ -33,7 +33,7 @@ export function slowLog(live: Live): QuestionView {
   return questionView(live, {
     question: 'slowlog',
     fields: [field('Cache', cache)],
-    query: () => ({ cache: cache.value }),
+    inputs: { cache },
     action: 'Refresh',
     loadingText: 'Loading the slow log …',
     parts: [table.element],
