@@ -1,4 +1,7 @@
-/** Tracks which members the nodes' events report as dead. A poll waits for a silent node, so it learns that later. */
+/**
+ * Tracks which members the nodes' events report as dead, and which have left as planned. A poll waits for a silent node,
+ * so it learns of a death later, and a quick restart can fall between two polls.
+ */
 import type { EventReport } from './fleet-history.ts'
 
 interface Verdict {
@@ -11,16 +14,25 @@ interface Verdict {
 export class DeathWatch {
   /** The latest state of each member that any node has reported. */
   readonly #verdicts = new Map<string, Verdict>()
+  readonly #departures = new Set<string>()
 
   /** Returns the members that are dead according to a report that has arrived since the given time. */
   since(time: number): string[] {
     return [...this.#verdicts].filter(([, { isDead, at }]) => isDead && at >= time).map(([name]) => name)
   }
 
+  /** Returns the members that have left as planned since the previous call. */
+  takeDepartures(): string[] {
+    const names = [...this.#departures]
+    this.#departures.clear()
+    return names
+  }
+
   add(report: EventReport, at: number): void {
     if (report.type !== 'member') return
     const { name, incarnation, status } = report
     const known = this.#verdicts.get(name)
+    if (status === 'left' && incarnation >= (known?.incarnation ?? 0)) this.#departures.add(name)
     const isDead = status === 'dead'
     const isNewer =
       !known || incarnation > known.incarnation || (incarnation === known.incarnation && isDead && !known.isDead)

@@ -286,6 +286,7 @@ export class FleetFeed {
     const figures = new Map([...measured].map(([name, { metrics }]) => [name, metrics]))
     const stats = [...measured.values()].map((each) => each.stats)
     const now = performance.now()
+    this.#gaps.excuse(this.#events.deaths.takeDepartures())
     const recent = { refusals: this.#refusals.update(stats, now), gaps: this.#gaps.update(stats, survey.members, now) }
     return snapshotOf(survey, figures, stats, this.#evictions.caches, recent)
   }

@@ -23,6 +23,8 @@ interface Reading {
   readonly uptimeMs: number
   readonly gaps: number
   readonly subscribers: number
+  /** Whether the node has left as planned since, which hands the SDK's subscribers over without a gap. */
+  readonly hasLeft?: true
 }
 
 export class GapWatch {
@@ -33,6 +35,12 @@ export class GapWatch {
   #increases: { readonly at: number; readonly gaps: number; readonly lostNode?: string }[] = []
   /** When a node was last seen that had subscribers, or had ever published. */
   #usedAt = Number.NEGATIVE_INFINITY
+
+  /** Takes the names of nodes that have left as planned, and may be back by the next poll. */
+  excuse(names: readonly string[]): void {
+    for (const [name, reading] of this.#before)
+      if (names.includes(name)) this.#before.set(name, { ...reading, hasLeft: true })
+  }
 
   /** Takes the nodes' latest statistics and the fleet's members, and returns the recent gaps in the fleet. */
   update(
@@ -45,7 +53,6 @@ export class GapWatch {
     const dead = new Set([...statuses.keys()].filter((name) => statuses.get(name) === 'dead'))
     for (const name of dead.difference(this.#dead)) this.#lose(name, now)
     for (const name of this.#before.keys()) {
-      // A node that leaves as planned hands the SDK's subscribers over without a gap.
       if (statuses.get(name) === 'left') this.#before.delete(name)
       else if (!statuses.has(name)) {
         if (!this.#dead.has(name)) this.#lose(name, now)
@@ -74,6 +81,7 @@ export class GapWatch {
 
   #lose(node: string, now: number): void {
     const before = this.#before.get(node)
+    if (before?.hasLeft) return
     this.#increases.push({ at: now, gaps: before?.subscribers ?? 0, lostNode: node })
     if (before) this.#before.set(node, { ...before, subscribers: 0 })
   }

@@ -1,3 +1,4 @@
+import { DeathWatch } from '#cli/console/death-watch.js'
 import { GapWatch } from '#cli/console/gap-watch.js'
 import { recentMs } from '#cli/console/refusal-watch.js'
 import { test } from '#tap'
@@ -58,4 +59,16 @@ test('a node that leaves as planned, or repeats a reading, causes no gap', async
   for (const now of [0, 3_000]) watch.update([node('b', 2_000, { subscribers: 3 })], alive('b'), now)
   watch.update([], [{ name: 'b', status: 'left' }], 4_000)
   t.strictSame(watch.update([node('b', 100)], alive('b'), 5_000), { count: 0, lostNodes: [] })
+})
+
+test('a planned restart between two polls causes no gap, but a later crash does', async (t) => {
+  const [watch, deaths] = [new GapWatch(), new DeathWatch()]
+  const poll = (now, uptimeMs, ...reports) => {
+    for (const [status, incarnation] of reports) deaths.add({ type: 'member', name: 'b', status, incarnation }, now)
+    watch.excuse(deaths.takeDepartures())
+    return watch.update([node('b', uptimeMs, { subscribers: 3 })], alive('b'), now).count
+  }
+  t.equal(poll(0, 9_000), 0)
+  t.equal(poll(5_000, 2_000, ['left', 1], ['alive', 2]), 0)
+  t.equal(poll(10_000, 1_000, ['left', 1], ['alive', 3]), 3, 'a repeated report of the departure is no excuse')
 })
