@@ -146,7 +146,7 @@ test('the console answers the five questions', async (t) => {
         .waitFor()
       await headline.locator('a[href="#overview"]').click()
       await page.getByText('Writes that were too large: 1.').waitFor()
-      t.match(await rowOf(page, 'lpush').textContent(), /lpush1/)
+      t.match(await rowOf(page, 'lpush').textContent(), /^lpush1Ringhold has no lists/)
       const remedy = page.getByText('one of the Redis databases 16 to 31')
       t.equal(await remedy.isVisible(), false)
       await redis.one(['EVAL', "redis.call('GET', KEYS[1]) redis.call('GET', KEYS[2])", '2', '{a}1', '{a}2'])
