@@ -68,6 +68,21 @@ test("the console's figures", async (t) => {
     await checkView(t, page, 'refusals')
   })
 
+  await inPage('a planned restart of all nodes in turn is not taken for a failure', async (t, page) => {
+    const client = await connect(t)
+    await client.subscribe('news', () => {})
+    await page.getByRole('row', { name: /^node-\d 1 0 1 / }).waitFor()
+    // Without an open page, the console polls so rarely that a restart can fall between two polls.
+    await page.goto('about:blank')
+    t.match(await called(['restart'], { ...env, RINGHOLD_STATE_DIR: fleet.folder }), { code: 0 })
+    await page.goto(url)
+    await page.getByText('Refused since the nodes started').waitFor({ state: 'attached' })
+    await page.getByText('Refused since the nodes started').waitFor({ state: 'hidden' })
+    t.notMatch(await page.locator('.figures div', { hasText: 'Gaps' }).innerText(), /estimated|unknown/)
+    await client.close()
+    await page.getByRole('row', { name: /^node-\d 1 0 1 / }).waitFor({ state: 'hidden' })
+  })
+
   await inPage("gaps include those of a failed node's own subscribers", async (t, page) => {
     const client = await connect(t)
     client.on('error', () => {})
