@@ -359,8 +359,11 @@ export class Writes {
       this.#late.touched(slotOf(command), version, before ?? version)
     }
     if (derived?.entry !== undefined) return { type: 'entry', version, ...derived.entry }
-    if (derived !== undefined || command.type !== 'set')
+    if (derived !== undefined || command.type !== 'set') {
+      // If this node stops coordinating before it applies the delete, the ceiling that it then sets must cover it.
+      store.floors.noteDelete(command.token, version)
       return { type: 'tombstone', version, keptUntil: now + settings.tombstoneGraceMs }
+    }
     entry.pointAt(command)
     entry.version = version
     entry.expiresAt = command.ttlMs === undefined ? undefined : now + command.ttlMs
