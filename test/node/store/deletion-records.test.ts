@@ -173,6 +173,18 @@ for (const [how, remove] of Object.entries(removals)) {
   })
 }
 
+test('a delete beyond the limit on caches adds only its own key to a filtered floor', async (t) => {
+  const store = smallStore()
+  for (let cache = 0; cache < cachesMax; cache++) writeEntry(store, at('k', 2, `cache-${cache}`), entry(1), 0)
+  store.floors.setCeiling(1, Number.POSITIVE_INFINITY)
+  store.floors.startFilter(1)
+  store.apply(at('gone', 1, 'one-more'), { type: 'tombstone', version: 9, keptUntil: graceMs }, 0)
+  t.strictSame(
+    ['gone', 'other'].map((key) => store.floors.floorOfKey(at(key, 1, 'one-more'))),
+    [9, 0],
+  )
+})
+
 test('a cache clear is forgotten only when its entries have been freed, so that none comes back', async (t) => {
   const store = smallStore()
   const places = Array.from({ length: 1_000 }, (_, row) => at(`row:${row}`, row * 16))

@@ -15,5 +15,5 @@ test('the highest expired version of a key is kept until its set is full, and dr
   for (let checksum = 1; checksum <= 8; checksum++) expiredVersions.note({ ...sign, checksum }, checksum, 5, 4_000)
   t.equal(expiredVersions.versionOf(sign), undefined)
   t.equal(expiredVersions.versionOf({ ...sign, checksum: 8 }), 8)
-  t.strictSame(displaced, [[77, 2 ** 50 + 1, 3_000]])
+  t.strictSame(displaced, [[77, 2 ** 50 + 1, 3_000, 2 ** 32 - 1]])
 })

@@ -22,26 +22,36 @@ import type { Version } from '@ringhold/sdk/internal/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
 import type { KeyFilter, VersionFloors } from '../store/version-floors.ts'
 import type { ReplicationContext } from './context.ts'
+import type { EmptyTakeovers } from './empty-takeovers.ts'
 import type { PeerStates } from './peer-states.ts'
+import { tokensOf } from './ring-tokens.ts'
 import { TokenSet } from './token-set.ts'
 
 export type CopyState = 'partial' | 'was-complete' | 'complete'
 
 const unlimited = Number.POSITIVE_INFINITY
 
+export interface CompletenessOptions {
+  readonly context: ReplicationContext
+  readonly peers: PeerStates
+  readonly emptyTakeovers: EmptyTakeovers
+}
+
 export class Completeness {
   readonly #context: ReplicationContext
   readonly #peers: PeerStates
   readonly #floors: VersionFloors
+  readonly #emptyTakeovers: EmptyTakeovers
   readonly #syncing = new TokenSet()
   /** The tokens that this node is about to take over with a partial copy, because their coordinator has crashed. */
   readonly #orphans = new TokenSet()
   /** The tokens whose ceiling comes from a match with the coordinator, which therefore knows all deletes below it. */
   readonly #matched = new TokenSet()
 
-  constructor({ context, peers }: { readonly context: ReplicationContext; readonly peers: PeerStates }) {
+  constructor({ context, peers, emptyTakeovers }: CompletenessOptions) {
     this.#context = context
     this.#peers = peers
+    this.#emptyTakeovers = emptyTakeovers
     this.#floors = context.store.floors
   }
 
@@ -93,6 +103,7 @@ export class Completeness {
 
   /** Records a failover to this node. Its copy then counts as complete, because no better copy is reachable. */
   failedOver(token: number): void {
+    if (this.stateOf(token) === 'partial') this.#emptyTakeovers.add(token)
     this.startedWithoutPeers(token)
     this.#floors.setCeiling(token, unlimited)
   }
@@ -104,7 +115,9 @@ export class Completeness {
 
   /** Records that this node begins to coordinate a token without pulling its entries from any peer. */
   startedWithoutPeers(token: number): void {
-    if (this.stateOf(token) === 'partial') this.#floors.startEmpty(token)
+    if (this.stateOf(token) !== 'partial') return
+    this.#floors.startEmpty(token)
+    if (this.#peers.isAnyAbsent) this.#emptyTakeovers.add(token)
   }
 
   syncStarted(token: number): void {
@@ -158,6 +171,7 @@ export class Completeness {
   viewChanged(previousRing: Ring, hasMemberReturned: boolean): void {
     const { members, table, ownersPerToken } = previousRing
     const { ring, self } = this.#context
+    this.#forgetFormerCopies(tokensOf(ring, self).owned.without(tokensOf(previousRing, self).owned))
     const own = members.findIndex(({ name }) => name === self)
     const hasCrashed = members.map(({ name }) => this.#peers.hasCrashed(name))
     if (own < 0 || (!hasMemberReturned && !hasCrashed.includes(true))) return
@@ -170,10 +184,21 @@ export class Completeness {
       if (state === 'was-complete') {
         if (isOrphaned || hasMemberReturned) this.markCompleteNow(token)
       } else if (isOrphaned && ring.coordinator(token) === self) {
-        this.#floors.startEmpty(token)
+        this.startedWithoutPeers(token)
         this.markCompleteNow(token)
         this.#orphans.add(token)
       }
+    }
+  }
+
+  /**
+   * Marks newly owned ring tokens as partial if this node holds nothing of them. A former copy that was empty, as at
+   * startup, has left no entries to drop, and would otherwise still count as complete.
+   */
+  #forgetFormerCopies(tokens: TokenSet): void {
+    for (const token of tokens) {
+      const isEmpty = this.#context.store.count(token) === 0 && this.#floors.dropped(token) === 0
+      if (isEmpty && this.stateOf(token) === 'was-complete') this.#floors.setCeiling(token, 0)
     }
   }
 

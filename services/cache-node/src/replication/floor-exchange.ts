@@ -16,6 +16,7 @@ import type { Version } from '@ringhold/sdk/internal/protocol'
 import type { Digest, KeyLocation } from '../store/store.ts'
 import type { Completeness } from './completeness.ts'
 import type { ReplicationContext } from './context.ts'
+import type { EmptyTakeovers } from './empty-takeovers.ts'
 import type { PeerStates } from './peer-states.ts'
 import { TokenSet } from './token-set.ts'
 import type { ReplicatedRecord, TokenDigest, TokenFloor } from './wire/messages.ts'
@@ -31,11 +32,14 @@ export interface FloorExchangeOptions {
   readonly context: ReplicationContext
   readonly peers: PeerStates
   readonly completeness: Completeness
+  readonly emptyTakeovers: EmptyTakeovers
 }
 
 export class FloorExchange {
   readonly #options: FloorExchangeOptions
   readonly #context: ReplicationContext
+  /** The number of entries that this node has removed or refused because they were below a version floor. */
+  removedEntries = 0
 
   constructor(options: FloorExchangeOptions) {
     this.#options = options
@@ -102,23 +106,24 @@ export class FloorExchange {
 
   /** Makes this node's future digests of a ring token leave out tombstones, if the peer's digest leaves them out. */
   follow({ floor }: TokenDigest): void {
-    if (floor !== undefined) this.adopt({ ...floor, dropped: lowestFloor })
+    if (floor !== undefined) this.adopt({ ...floor, dropped: lowestFloor }, undefined)
   }
 
   /**
    * Copies a peer's version floor for a ring token: the version below which absent keys count as deleted. Call it only
    * once this node has all of the peer's entries in that token, or the missing ones could be rejected as deleted.
    */
-  adopt({ token, dropped, ttlMs }: TokenFloor): void {
-    if (ttlMs > 0) this.#context.store.floors.adopt(token, dropped, this.#context.now + ttlMs)
+  adopt({ token, dropped, ttlMs }: TokenFloor, peer: string | undefined): void {
+    const hasReceived = peer !== undefined && this.#options.emptyTakeovers.sharesDeletes(peer, token)
+    if (ttlMs > 0) this.#context.store.floors.adopt(token, dropped, this.#context.now + ttlMs, hasReceived)
   }
 
   /**
    * Records that this coordinator has pulled all of a peer's entries and deletes in a ring token. Absent keys below
    * `floor.version` then count as deleted here, as they do on the peer.
    */
-  merge(floor: TokenFloor): void {
-    this.adopt(floor)
+  merge(floor: TokenFloor, peer: string | undefined): void {
+    this.adopt(floor, peer)
     this.#options.completeness.markCompleteUpTo(floor.token, floor.version)
   }
 
@@ -159,6 +164,12 @@ export class FloorExchange {
       : undefined
   }
 
+  /** Counts an entry that a peer's record is about to remove, if that is a made-up tombstone. Only those are never aged. */
+  countRemoval(location: KeyLocation, { type, version, ttlMs }: RecordView): void {
+    if (type !== 'tombstone' || ttlMs !== this.#context.settings.tombstoneGraceMs) return
+    if ((this.#context.currentVersion(location) ?? version) < version) this.removedEntries++
+  }
+
   /**
    * Handles the takeover of a ring token of which a crash has left no complete copy. Peers with partial copies may be
    * the only nodes that saw some deletes, so this node adopts the versions up to which they have dropped tombstones.
@@ -166,7 +177,8 @@ export class FloorExchange {
    */
   claimed(token: number, digests: readonly TokenDigest[]): void {
     if (!this.#options.completeness.takeOrphan(token)) return
-    for (const { floor } of digests) if (floor?.version === 0) this.merge({ ...floor, version: floor.dropped })
+    for (const { floor } of digests)
+      if (floor?.version === 0) this.merge({ ...floor, version: floor.dropped }, undefined)
   }
 
   #floorOf(token: number, atLeast: Version): TokenFloor | undefined {

@@ -55,6 +55,7 @@ export class Roles {
     // Update the peers' states first, because the components below need to know which peers have crashed or returned.
     const { hasReturned, wasMutual } = peers.viewChanged(viewBefore, isRefuted)
     completeness.viewChanged(before, hasReturned)
+    this.#parts.emptyTakeovers.viewChanged(before)
     if (hasRingChanged) this.#parts.coverage.ringChanged(before)
     invalidator.viewChanged()
     urgency.viewChanged()

@@ -6,6 +6,7 @@ import { Completeness } from './completeness.ts'
 import { ReplicationContext, type ReplicationContextOptions } from './context.ts'
 import { DedupTable } from './dedup/dedup-table.ts'
 import { Gaps } from './dedup/gaps.ts'
+import { EmptyTakeovers } from './empty-takeovers.ts'
 import { FloorExchange } from './floor-exchange.ts'
 import { OpenRounds } from './invalidation/open-rounds.ts'
 import { PeerStates } from './peer-states.ts'
@@ -19,6 +20,7 @@ export interface SharedParts {
   readonly rpc: PeerRpc
   readonly background: BackgroundWork
   readonly completeness: Completeness
+  readonly emptyTakeovers: EmptyTakeovers
   readonly floorExchange: FloorExchange
   readonly retained: RetainedAccount
   readonly dedup: DedupTable
@@ -31,7 +33,8 @@ export interface SharedParts {
 export function sharedParts(options: ReplicationContextOptions, doubts: LinkDoubts = {}): SharedParts {
   const context = new ReplicationContext(options)
   const peers = new PeerStates(context)
-  const completeness = new Completeness({ context, peers })
+  const emptyTakeovers = new EmptyTakeovers({ context, peers })
+  const completeness = new Completeness({ context, peers, emptyTakeovers })
   const rpc = new PeerRpc({ context, peers, ...doubts })
   const retained = new RetainedAccount(options.settings.retainedBytesMax)
   return {
@@ -40,7 +43,8 @@ export function sharedParts(options: ReplicationContextOptions, doubts: LinkDoub
     rpc,
     background: new BackgroundWork({ context, rpc }),
     completeness,
-    floorExchange: new FloorExchange({ context, peers, completeness }),
+    emptyTakeovers,
+    floorExchange: new FloorExchange({ context, peers, completeness, emptyTakeovers }),
     retained,
     dedup: new DedupTable(options.settings, retained),
     gaps: new Gaps(context, peers),

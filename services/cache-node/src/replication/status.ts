@@ -5,6 +5,7 @@ import type { WaitingCommands } from './commands/waiting.ts'
 import type { Completeness } from './completeness.ts'
 import type { ReplicationContext } from './context.ts'
 import type { DataParts } from './data-parts.ts'
+import type { FloorExchange } from './floor-exchange.ts'
 import type { Ownership } from './ownership/ownership.ts'
 import type { IncompleteHandover } from './rebalance/incomplete-handovers.ts'
 import type { ReplicaProgress } from './replica-progress.ts'
@@ -38,12 +39,16 @@ export interface ReplicationStatus {
   /** The latest members that left with the last copies of entries, and the number of all since this node started. */
   readonly incompleteHandovers: IncompleteHandover[]
   readonly incompleteHandoverCount: number
+  /** Whether the store has dropped deletion records early, and the entries that such version floors have removed. */
+  readonly hasVersionFloors: boolean
+  readonly floorRemovals: number
 }
 
 interface StatusSources {
   readonly context: ReplicationContext
   readonly ownership: Ownership
   readonly completeness: Completeness
+  readonly floorExchange: FloorExchange
   readonly progress: ReplicaProgress
   readonly data: DataParts
   readonly hints: HintedHandoff
@@ -77,6 +82,8 @@ export function replicationStatus(sources: StatusSources): ReplicationStatus {
     get entries() {
       return countEntries(sources)
     },
+    hasVersionFloors: sources.context.store.floors.isActive,
+    floorRemovals: sources.floorExchange.removedEntries,
     hints: hints.size,
     waiting: waiting.size,
     repairBytesSent: repair.bytesSent,

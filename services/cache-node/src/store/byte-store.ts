@@ -500,7 +500,7 @@ export class ByteStore {
 
   /** Drops all entries and tombstones at once, and returns their number. */
   clear(): number {
-    for (let token = 0; token < tokenCount; token++) this.floors.reset(token)
+    for (let token = 0; token < tokenCount; token++) this.floors.reset(token, this.#engine.now)
     return this.#engine.entryTable.clear()
   }
 
@@ -513,7 +513,7 @@ export class ByteStore {
     let dropped = 0
     for (const token of tokens) {
       dropped += this.#engine.entryTable.dropToken(token)
-      this.floors.reset(token)
+      this.floors.reset(token, this.#engine.now)
     }
     if (dropped <= fewDropped) cleanUp(this.#engine)
     return dropped

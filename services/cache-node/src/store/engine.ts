@@ -12,7 +12,7 @@ import { OwnShare } from './eviction/own-share.ts'
 import { isWithinShare } from './eviction/reservations.ts'
 import { Shares } from './eviction/shares.ts'
 import { Tuner } from './eviction/tuner.ts'
-import { ExpiredVersions, type KeyFingerprint } from './expired-versions.ts'
+import { ExpiredVersions, type KeyFingerprint, secondMs } from './expired-versions.ts'
 import { StoreInvalidations } from './invalidations.ts'
 import { type EntryDraft, type EntryHeader, replicas, tombstones } from './memory/entry.ts'
 import { Prefetcher } from './prefetcher.ts'
@@ -60,7 +60,7 @@ export class StoreEngine {
   readonly roles = new StoreRoles()
   readonly shares: Shares
   readonly ownShare: OwnShare
-  readonly floors = new VersionFloors()
+  readonly floors: VersionFloors
   readonly invalidations: StoreInvalidations
   readonly budgets: DeletionBudgets
   readonly staleSweep = new StaleSweep()
@@ -73,14 +73,17 @@ export class StoreEngine {
     this.bytesMax = bytesMax
     this.now = now
     this.entryTable = new EntryTable(options)
+    this.floors = new VersionFloors(bytesMax)
     this.shares = new Shares(this.entryTable, bytesMax)
     this.ownShare = new OwnShare(this.entryTable, bytesMax)
     this.prefetcher = new Prefetcher(this.entryTable)
     this.evictionHistory = new EvictionHistory(bytesMax * evictionHistoryShare)
     this.budgets = { ...deletionBudgetsOf(bytesMax), ...options.budgets }
     const { tagRecordsMax, expiredVersionBytesMax, graceMs } = this.budgets
-    this.expiredVersions = new ExpiredVersions(expiredVersionBytesMax, (token, version, notedAt) => {
-      if (notedAt + graceMs > this.now) this.floors.dropRecord(token, version, notedAt + graceMs)
+    this.expiredVersions = new ExpiredVersions(expiredVersionBytesMax, (token, version, notedAt, checksum) => {
+      const keptUntil = notedAt + graceMs
+      if (keptUntil > this.now)
+        this.floors.dropExpiry(token, checksum, version, { notedBy: notedAt + secondMs, keptUntil })
     })
     this.invalidations = new StoreInvalidations({
       entryTable: this.entryTable,
@@ -194,7 +197,8 @@ export class StoreEngine {
       if (log.bytes + bytes <= this.budgets.tombstoneBytesMax) break
       const address = log.oldest()
       if (fields.isCurrent(address) && fields.deadline(address) > this.now) {
-        this.floors.dropRecord(fields.token(address), fields.version(address), fields.deadline(address))
+        const checksum = this.entryTable.checksumAt(address)
+        this.floors.dropRecord(fields.token(address), checksum, fields.version(address), fields.deadline(address))
       }
       this.entryTable.release(address, this.entryTable.hashAt(address))
     }

@@ -11,7 +11,7 @@ import type { Version } from '@ringhold/sdk/internal/protocol'
 const ways = 8
 const bytesPerWay = 22
 const per32Bits = 2 ** -32
-const secondMs = 1_000
+export const secondMs = 1_000
 
 /** The 64-bit fingerprint of a key, made of two independent 32-bit hashes. */
 export interface KeyFingerprint {
@@ -21,9 +21,9 @@ export interface KeyFingerprint {
 
 /**
  * Called when the table of expired versions overwrites an old record for lack of space. It receives the record's ring
- * token, its version, and the approximate time at which it was recorded.
+ * token, its version, the start of the second in which it was recorded, and its key's checksum.
  */
-export type OnDisplaced = (token: number, version: Version, notedAt: number) => void
+export type OnDisplaced = (token: number, version: Version, notedAt: number, checksum: number) => void
 
 export class ExpiredVersions {
   readonly #sets: number
@@ -93,7 +93,8 @@ export class ExpiredVersions {
       if (ageSeconds > 0 || (ageSeconds === 0 && isLower)) oldest = slot
     }
     const notedAt = (seconds[oldest] as number) * secondMs
-    this.#onDisplaced?.(this.#tokens[oldest] as number, this.#versions[oldest] as number, notedAt)
+    const checksum = this.#fingerprints[2 * oldest + 1] as number
+    this.#onDisplaced?.(this.#tokens[oldest] as number, this.#versions[oldest] as number, notedAt, checksum)
     return oldest
   }
 

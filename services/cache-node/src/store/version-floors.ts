@@ -12,10 +12,15 @@
  *
  *      floor = min(highest dropped record, ceiling)
  *
+ * A node that takes a ring token over without its entries must count its copy as complete, although the entries may
+ * still exist on the other side of a network partition. The floor of such a token is filtered: the records that the store
+ * drops from then on cover only their own keys (forgotten-keys.ts). See replication/empty-takeovers.ts.
+ *
  * Floors end when the last dropped record would have expired.
  */
 import type { Version } from '@ringhold/sdk/internal/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
+import { checksumOfKey, ForgottenKeys } from './forgotten-keys.ts'
 import type { KeyLocation } from './store.ts'
 import { tagRecordBytes } from './tag-log.ts'
 
@@ -56,6 +61,17 @@ export class VersionFloors {
   readonly #allInvalidations = new VersionsByCache()
   #lastMissedInvalidation: Version = 0
   #lastMergedInvalidation: Version = 0
+  /** The ring tokens with a filtered floor, each with the part of `#dropped` that still covers all keys. */
+  readonly #filtered = new Map<number, Version>()
+  readonly #forgotten: ForgottenKeys
+  /** For each ring token, the highest dropped record of the keys in `#forgotten`. */
+  readonly #forgottenUpTo = new Float64Array(tokenCount)
+  /** When the store last dropped each ring token's entries, on the monotonic clock. */
+  readonly #resetAt = new Float64Array(tokenCount).fill(Number.NEGATIVE_INFINITY)
+
+  constructor(storeBytes: number) {
+    this.#forgotten = new ForgottenKeys(storeBytes)
+  }
 
   /**
    * Whether any version floor is in effect. A floor replaces deletion records, such as tombstones, that were dropped
@@ -82,18 +98,26 @@ export class VersionFloors {
   }
 
   /**
-   * Returns a ring token's version floor, or 0 if there is none. An entry below that version counts as deleted unless
-   * this store holds it. Without `cache`, the result is the highest floor of any cache.
+   * Returns a ring token's version floor, or 0 if there is none. An entry below that version may count as deleted unless
+   * this store holds it, as `floorOfKey` decides. Without `cache`, the result is the highest floor of any cache.
    */
   floor(token: number, cache?: string): Version {
     return this.isActive ? Math.min(this.dropped(token, cache), this.#ceilings[token] as number) : 0
   }
 
-  /** Returns the version floor of one key, which is lower than its ring token's if `narrowCeiling` has left it out. */
+  /** Returns the version floor of one key. A filter or `narrowCeiling` can make it lower than its ring token's. */
   floorOfKey(location: KeyLocation): Version {
-    const floor = this.floor(location.token, location.cache)
+    const floor = this.isActive ? Math.min(this.#droppedOfKey(location), this.ceiling(location.token)) : 0
     const narrowed = floor === 0 ? undefined : this.#narrowed.get(location.token)
     return narrowed === undefined || narrowed.covers(location) ? floor : Math.min(floor, narrowed.ofOthers)
+  }
+
+  #droppedOfKey(location: KeyLocation): Version {
+    const { token, cache } = location
+    const ofAllKeys = this.#filtered.get(token) ?? (this.#dropped[token] as number)
+    const version = Math.max(ofAllKeys, this.#invalidated(token, cache))
+    const forgottenUpTo = this.#forgottenUpTo[token] as number
+    return forgottenUpTo > version && this.#forgotten.mayHave(token, checksumOfKey(location)) ? forgottenUpTo : version
   }
 
   /**
@@ -109,10 +133,30 @@ export class VersionFloors {
    * Unlike `floor`, the result can cover versions at which this node may also have missed writes.
    */
   dropped(token: number, cache?: string): Version {
-    if (!this.isActive) return 0
+    return this.isActive ? Math.max(this.#dropped[token] as number, this.#invalidated(token, cache)) : 0
+  }
+
+  #invalidated(token: number, cache?: string): Version {
     const invalidated = this.#missedInvalidations.get(cache)
-    const counted = invalidated > (this.#exemptUpTo[token] as number) ? invalidated : 0
-    return Math.max(this.#dropped[token] as number, Math.min(counted, this.#ceilings[token] as number))
+    return invalidated > (this.#exemptUpTo[token] as number) ? Math.min(invalidated, this.ceiling(token)) : 0
+  }
+
+  get hasFiltered(): boolean {
+    return this.#filtered.size > 0
+  }
+
+  isFiltered(token: number): boolean {
+    return this.#filtered.has(token)
+  }
+
+  /** Makes the records that a ring token drops from now on cover only their own keys. */
+  startFilter(token: number): void {
+    if (!this.#filtered.has(token)) this.#filtered.set(token, this.#dropped[token] as number)
+  }
+
+  /** Makes a ring token's floor cover all keys again. */
+  endFilter(token: number): void {
+    this.#filtered.delete(token)
   }
 
   /** Returns the highest tombstone version that this store has seen for a token. */
@@ -170,11 +214,27 @@ export class VersionFloors {
 
   /**
    * Records that a tombstone, or the version of an expired entry, was dropped before `keptUntil`, the end of its grace
-   * period.
+   * period. `checksum` is that of its key.
    */
-  dropRecord(token: number, version: Version, keptUntil: number): void {
-    this.adopt(token, version, keptUntil)
+  dropRecord(token: number, checksum: number, version: Version, keptUntil: number): void {
+    if (this.isFiltered(token)) this.#forget(token, checksum, version, keptUntil)
+    this.#raise(token, version, keptUntil)
     this.#droppedUntil = Math.max(this.#droppedUntil, keptUntil)
+  }
+
+  /**
+   * Works like `dropRecord` for the version of an expired entry, which was recorded by the time `notedBy`. If the store
+   * has dropped the ring token's entries since, the record covers only its own key. It says nothing about a later copy.
+   */
+  dropExpiry(token: number, checksum: number, version: Version, times: { notedBy: number; keptUntil: number }): void {
+    if (times.notedBy <= (this.#resetAt[token] as number)) this.#forget(token, checksum, version, times.keptUntil)
+    else this.dropRecord(token, checksum, version, times.keptUntil)
+  }
+
+  #forget(token: number, checksum: number, version: Version, keptUntil: number): void {
+    this.#forgotten.add(token, checksum)
+    this.#forgottenUpTo[token] = Math.max(this.#forgottenUpTo[token] as number, version)
+    this.#expiresAt = Math.max(this.#expiresAt, keptUntil)
   }
 
   /**
@@ -190,10 +250,20 @@ export class VersionFloors {
   }
 
   /**
-   * Records that a ring token's tombstones up to `version` may have been dropped early, by this node or by a peer.
-   * `keptUntil` is when they would have expired.
+   * Records that a peer may have dropped a ring token's tombstones up to `version`, which would have expired at
+   * `keptUntil`. They cover all keys even of a filtered floor, unless this store has received those tombstones too.
    */
-  adopt(token: number, version: Version, keptUntil: number): void {
+  adopt(token: number, version: Version, keptUntil: number, hasReceived: boolean): void {
+    if (!hasReceived) this.#coverAllKeys(token, version)
+    this.#raise(token, version, keptUntil)
+  }
+
+  #coverAllKeys(token: number, version: Version): void {
+    const ofAllKeys = this.#filtered.get(token)
+    if (ofAllKeys !== undefined && ofAllKeys < version) this.#filtered.set(token, version)
+  }
+
+  #raise(token: number, version: Version, keptUntil: number): void {
     if (version <= (this.#dropped[token] as number)) return
     this.#dropped[token] = version
     this.#expiresAt = Math.max(this.#expiresAt, keptUntil)
@@ -223,6 +293,7 @@ export class VersionFloors {
    * before passing a lower version to `setCeiling`, because `dropped()` depends on that version.
    */
   keepDropped(token: number): void {
+    this.#coverAllKeys(token, this.#invalidated(token))
     this.#dropped[token] = this.dropped(token)
   }
 
@@ -230,7 +301,11 @@ export class VersionFloors {
    * Forgets what is known about a ring token's deletions and the completeness of its copy, after the store has dropped
    * the token's entries.
    */
-  reset(token: number): void {
+  reset(token: number, now: number): void {
+    this.#resetAt[token] = now
+    this.#filtered.delete(token)
+    if (this.#forgottenUpTo[token] !== 0) this.#forgotten.reset(token)
+    this.#forgottenUpTo[token] = 0
     this.#dropped[token] = 0
     this.#lastDelete[token] = 0
     this.setCeiling(token, 0)
@@ -242,6 +317,9 @@ export class VersionFloors {
     if (!this.isActive || now < this.#expiresAt) return
     this.#expiresAt = Number.NEGATIVE_INFINITY
     this.#dropped.fill(0)
+    for (const token of this.#filtered.keys()) this.#filtered.set(token, 0)
+    this.#forgotten.clear()
+    this.#forgottenUpTo.fill(0)
     this.#missedInvalidations.clear()
     this.#allInvalidations.clear()
   }

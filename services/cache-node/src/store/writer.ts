@@ -11,6 +11,7 @@ import type { StoreEngine } from './engine.ts'
 import { Eviction } from './eviction/eviction.ts'
 import { markerValueBytesMax } from './eviction/markers.ts'
 import { fullUntilShare, maySkipProbation } from './eviction/settings.ts'
+import { checksumOfKey } from './forgotten-keys.ts'
 import {
   type EntryDraft,
   EntryHeader,
@@ -167,10 +168,10 @@ export class StoreWriter {
     draft.expiresAt = keptUntil
     const written = this.#put(key, draft)
     if (written === 'caches' || written === 'full') {
-      // There is no space for the tombstone. Delete the entry anyway, and record the delete's version for the whole
-      // ring token, so that replication does not bring back an older copy of the key.
+      // There is no space for the tombstone. Delete the entry anyway, and raise the ring token's version
+      // floor, so that replication does not bring back an older copy of the key.
       this.#remove(location)
-      floors.dropRecord(location.token, version, keptUntil)
+      floors.dropRecord(location.token, checksumOfKey(location), version, keptUntil)
       return 'created'
     }
     const cache = entryTable.names.find(location.cache)

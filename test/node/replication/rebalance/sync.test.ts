@@ -170,7 +170,7 @@ test("one peer's old tombstone does not let another peer's entry pass the versio
   const { parts, store } = peers.node('c')
   peers.putTombstone('a', key, 5)
   peers.put('b', key, { version: 10 })
-  store.floors.dropRecord(place.token, 20, peers.now + 600_000)
+  store.floors.dropRecord(place.token, 0, 20, peers.now + 600_000)
   parts.completeness.markCompleteUpTo(place.token, 20)
   peers.ring(['c'])
   peers.latencyMsOf = ({ type }) => (type === 'fetch' ? 1 : 80)

@@ -261,6 +261,18 @@ function addNode(add: Add, node: NodeStats, members: ReadonlyMap<string, number>
     'Entries that this node coordinates and that a replica has no memory for.',
     [copies.underReplicatedEntries],
   )
+  add(
+    'ringhold_version_floors_active',
+    'gauge',
+    'Whether records of deletes, expiries or tag invalidations were dropped early in the last ten minutes.',
+    [Number(copies.hasVersionFloors)],
+  )
+  add(
+    'ringhold_version_floor_removals_total',
+    'counter',
+    'Entries that this node has removed because a dropped record may have deleted them.',
+    [copies.floorRemovals ?? 0],
+  )
   add('ringhold_syncing_tokens', 'gauge', 'Ring tokens whose entries this node is pulling from other nodes.', [
     copies.syncingTokens,
   ])

@@ -10,7 +10,9 @@
  */
 
 import type { ReplicationContext } from '../context.ts'
+import type { EmptyTakeovers } from '../empty-takeovers.ts'
 import type { FloorExchange } from '../floor-exchange.ts'
+import type { TokenSet } from '../token-set.ts'
 import type { TokenDigest } from '../wire/messages.ts'
 
 export type DifferenceStatus = 'equal' | 'new' | 'again' | 'known'
@@ -40,16 +42,19 @@ const comparisonsPerRecheck = 64
 export interface DifferencesOptions {
   readonly context: ReplicationContext
   readonly floorExchange: FloorExchange
+  readonly emptyTakeovers: EmptyTakeovers
 }
 
 export class Differences {
   readonly #context: ReplicationContext
   readonly #floorExchange: FloorExchange
+  readonly #emptyTakeovers: EmptyTakeovers
   readonly #byPeer = new Map<string, Map<number, Difference>>()
 
-  constructor({ context, floorExchange }: DifferencesOptions) {
+  constructor({ context, floorExchange, emptyTakeovers }: DifferencesOptions) {
     this.#context = context
     this.#floorExchange = floorExchange
+    this.#emptyTakeovers = emptyTakeovers
   }
 
   classify(peer: string, theirs: TokenDigest): DifferenceStatus {
@@ -63,10 +68,10 @@ export class Differences {
     const isEqual = entries === 0 && low === 0 && high === 0
     // Adopt the peer's version floor (the version below which absent entries count as deleted) only if this node lacks
     // none of the peer's entries. Otherwise the floor could make this node reject entries that it has yet to pull.
-    if (theirs.floor !== undefined && (isEqual || theirs.entries === 0)) this.#floorExchange.adopt(theirs.floor)
+    if (theirs.floor !== undefined && (isEqual || theirs.entries === 0)) this.#floorExchange.adopt(theirs.floor, peer)
     else this.#floorExchange.follow(theirs)
     if (isEqual) {
-      known?.delete(token)
+      this.equal(peer, [token])
       return 'equal'
     }
     const isSame = before?.entries === entries && before.low === low && before.high === high
@@ -111,7 +116,8 @@ export class Differences {
   }
 
   /** Records that the peer's digests of these tokens equal the local ones. */
-  equal(peer: string, tokens: Iterable<number>): void {
+  equal(peer: string, tokens: TokenSet | readonly number[]): void {
+    this.#emptyTakeovers.matched(tokens)
     const known = this.#byPeer.get(peer)
     if (known === undefined || known.size === 0) return
     for (const token of tokens) known.delete(token)

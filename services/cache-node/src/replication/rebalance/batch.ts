@@ -176,8 +176,8 @@ export class PullBatch implements Pull {
     const { floorExchange, ownership } = this.#host
     for (const floor of this.#floors) {
       if (!this.#tokens.has(floor.token)) continue
-      if (ownership.holds(floor.token)) floorExchange.merge(floor)
-      else floorExchange.adopt(floor)
+      if (ownership.holds(floor.token)) floorExchange.merge(floor, this.source)
+      else floorExchange.adopt(floor, this.source)
     }
     this.#end('pulled')
   }
@@ -200,18 +200,16 @@ export class PullBatch implements Pull {
     if (reply.type !== 'records') return false
     const processed = reply.cursor ?? references
     if (references > 0 ? !(processed > 0) : this.by !== 'pages') return false
-    const { applier, accepts } = this.#host
+    const { applier, accepts, floorExchange } = this.#host
     const entriesBefore = applier.entries
     // A fill has emptied the tokens that it has cancelled, and they must stay empty.
     const isWanted = (token: number) => this.purpose !== 'fill' || this.#tokens.has(token)
-    if (
-      !applier.apply(
-        reply.records,
-        this.source,
-        (location, record) => isWanted(location.token) && accepts(location, record, this),
-      )
-    )
-      return false
+    const applies = (location: KeyLocation, record: RecordView): boolean => {
+      if (!isWanted(location.token) || !accepts(location, record, this)) return false
+      if (this.#floors.length > 0) floorExchange.countRemoval(location, record)
+      return true
+    }
+    if (!applier.apply(reply.records, this.source, applies)) return false
     this.entriesLeft = Math.max(0, this.entriesLeft - (applier.entries - entriesBefore))
     if (references > 0) this.#references = this.#references.slice(processed)
     else this.#advanceCursor(reply)

@@ -145,7 +145,9 @@ export class PullFilter {
    */
   #isDeleted(source: string, location: KeyLocation, keyVersion: Pick<KeyVersion, 'version'>): boolean {
     if (!this.#options.floorExchange.isBelowFloor(location, keyVersion.version)) return false
-    if (this.#ownership.holds(location.token)) this.#requestEviction(source, location, keyVersion)
+    if (!this.#ownership.holds(location.token)) return true
+    this.#requestEviction(source, location, keyVersion)
+    this.#options.floorExchange.removedEntries++
     return true
   }
 

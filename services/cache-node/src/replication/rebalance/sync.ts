@@ -329,7 +329,7 @@ export class TokenSync implements PullListener {
         return
       }
       if (peer !== undefined && source.digest.floor !== undefined)
-        this.#options.floorExchange.merge(source.digest.floor)
+        this.#options.floorExchange.merge(source.digest.floor, peer)
       syncing.sources.shift()
     }
     this.#endSync(token)
