@@ -2,7 +2,15 @@
 import t, { test } from '#tap'
 import { seed } from '../seed.ts'
 import { excuseOf, limitsLike } from '../sim/replication/known-limits.ts'
-import { crowdedFrom, mixedSeeds, namedSeeds, oneFaultFrom, tinyFrom, unequalFrom } from '../sim/replication/plan.ts'
+import {
+  crowdedFrom,
+  heavyDeletesFrom,
+  mixedSeeds,
+  namedSeeds,
+  oneFaultFrom,
+  tinyFrom,
+  unequalFrom,
+} from '../sim/replication/plan.ts'
 import { waitsForChildren } from '../sim/replication/plan-watchdog.ts'
 import { runWorkers } from '../sim/replication/worker-pool.ts'
 
@@ -13,6 +21,7 @@ const ordinaryPlans = 200
 const tinyPlans = 50
 const unequalPlans = 30
 const oneFaultPlans = 30
+const heavyDeletesPlans = 20
 /** A bug can fail every plan, so shrinking is cut short. The command in a failure's title shrinks that plan fully. */
 const shrinkRunsMax = 20
 /** Neighbouring values of SEED get different plans, and all of them have the workloads on collections. */
@@ -24,6 +33,7 @@ test(`generated plans violate no invariant (SEED=${seed})`, waitsForChildren, as
     ...mixedSeeds(tinyFrom + first, tinyPlans),
     ...mixedSeeds(unequalFrom + first, unequalPlans),
     ...mixedSeeds(oneFaultFrom + first, oneFaultPlans),
+    ...mixedSeeds(heavyDeletesFrom + first, heavyDeletesPlans),
   ]
   let runs = 0
   await runWorkers({

@@ -10,6 +10,7 @@ import {
   brokenLinkOfTwo,
   emptyReplica,
   fleetRestart,
+  lateDelete,
   longPause,
   lostIncrements,
   lostReplies,
@@ -52,6 +53,7 @@ const doubtTest = (title: string) => testOf('node/replication/commands/in-doubt.
 const retryTest = (title: string) => testOf('node/replication/commands/retry-costs.test', title)
 const heldTest = (title: string, sign?: RegExp) => testOf('node/replication/commands/held-replies.test', title, sign)
 const contestTest = (title: string) => testOf('node/replication/ownership/two-coordinators.test', title)
+const takeoverTest = (title: string) => testOf('node/replication/empty-takeovers.test', title)
 const outageTest = (sign: RegExp) => testOf('sim/sdk/outages.test', 'an outage costs a client', sign)
 
 /** Returns a test of membership on real networks, in which a stored plan must break this rule. */
@@ -413,8 +415,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'an incomplete copy of a token enforces its version floor',
     caughtBy: 'tombstones are dropped early during a fill',
     file: '#node/store/version-floors.js',
-    find: 'Math.min(this.dropped(token, cache), this.#ceilings[token]) : 0',
-    replace: 'this.dropped(token, cache) : 0',
+    find: 'Math.min(this.#droppedOfKey(location), this.ceiling(location.token))',
+    replace: 'this.#droppedOfKey(location)',
   },
   {
     name: 'dropping an invalidation that a member missed does not raise the version floor',
@@ -430,6 +432,41 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: '#node/replication/floor-exchange.js',
     find: 'if (ttlMs > 0)',
     replace: 'if (false)',
+  },
+  {
+    name: 'the floor of a ring token that was taken over without its entries covers all keys',
+    caughtBy: takeoverTest('on 1 of 3 nodes'),
+    file: '#node/replication/empty-takeovers.js',
+    find: 'this.#floors.startFilter(token);',
+    replace: '',
+  },
+  {
+    name: 'the filter of a version floor forgets one key',
+    caughtBy: takeoverTest('deletes on 1 of 3 nodes'),
+    file: '#node/store/forgotten-keys.js',
+    find: 'add(token, checksum) {',
+    replace: 'add(token, checksum) { if (!this.hasSkipped) return void (this.hasSkipped = true);',
+  },
+  {
+    name: "a replica that was filled after an empty takeover applies its coordinator's floor to all keys",
+    caughtBy: takeoverTest('on 2 of 5 nodes'),
+    file: '#node/replication/empty-takeovers.js',
+    find: 'if (hasOnlyShrunk)',
+    replace: 'if (false)',
+  },
+  {
+    name: 'a filtered floor ignores the deletes that only a leaving node has received',
+    caughtBy: takeoverTest('leaves during a partition'),
+    file: '#node/store/version-floors.js',
+    find: 'if (!hasReceived)',
+    replace: 'if (false)',
+  },
+  {
+    name: "a coordinator's ceiling leaves out the deletes that it is still replicating",
+    caughtBy: lateDelete,
+    file: '#node/replication/commands/writes.js',
+    find: 'store.floors.noteDelete(command.token, version);',
+    replace: '',
   },
   {
     name: 'an invalidation is dropped before its entries are freed',

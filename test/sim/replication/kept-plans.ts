@@ -36,6 +36,8 @@ export const blockedPort = "a firewall drops the connections to a replica's peer
 export const blockedConnections = "a firewall drops a coordinator's outgoing connections, and reads are hedged"
 export const brokenLinkOfTwo = 'the link between the two nodes of a fleet breaks, and reads are hedged'
 export const returningClient = 'a Redis client reaches an isolated node just as its network returns'
+export const lateDelete =
+  'a coordinator is cut off while it replicates a delete, and drops the tombstone before it claims its ring token again'
 
 const lines = readFileSync(new URL('kept-plans.jsonl', import.meta.url), 'utf8').trim()
 

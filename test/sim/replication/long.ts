@@ -5,7 +5,7 @@
  * printed as they occur. If interrupted, the script summarizes the runs completed so far.
  */
 import { availableParallelism } from 'node:os'
-import { mixedSeeds, oneFaultFrom, tinyFrom } from './plan.ts'
+import { heavyDeletesFrom, mixedSeeds, oneFaultFrom, tinyFrom } from './plan.ts'
 import { runWorkers } from './worker-pool.ts'
 
 /**
@@ -71,7 +71,12 @@ await runWorkers({
   },
 })
 const withTinyLimits = [...sometimes, 'version floors', 'missed-invalidations', 'stayed deleted']
-const expected = first >= oneFaultFrom ? withOneFault : first >= tinyFrom ? withTinyLimits : sometimes
+const ranges = [
+  [heavyDeletesFrom, ['split', 'version floors', 'lasting logout']],
+  [oneFaultFrom, withOneFault],
+  [tinyFrom, withTinyLimits],
+] as const
+const expected: readonly string[] = ranges.find(([from]) => first >= from)?.[1] ?? sometimes
 const never = expected.filter((what) => !totals.get(what))
 for (const [what, times] of [...totals].sort()) process.stdout.write(`${String(times).padStart(12)} ${what}\n`)
 process.stdout.write(`${soFar()}${failures.length > 0 ? `: ${failures.join(', ')}` : ''}\n`)

@@ -8,7 +8,7 @@
  *   - An acknowledged write stays on some node until it is overwritten, expires or is evicted, or until as many of its
  *     holders have crashed as it had copies, with no repair in between. A stray that has expired is not a copy.
  *   - A version floor, which stands in for dropped tombstones, removes an acknowledged entry only after a link failure
- *     or a crash.
+ *     or a crash. Those losses are counted.
  *   - A write does not start after its deadline, unless nodes with skewed clocks forwarded it over faulty links.
  *   - A write that its client sent only once does not overwrite a write acknowledged after its first execution.
  *   - While no link has failed, a write executes once, however often it is retried. A plain set or delete may run again
@@ -78,6 +78,7 @@ export interface OracleOptions {
   /** The replication factor: the number of owners per token. */
   readonly copies: number
   readonly note: (text: string) => void
+  readonly count: (event: string) => void
   /**
    * Returns the highest version floor that any running node has for a ring token. A version floor replaces dropped
    * tombstones. If a node lacks an entry whose version is below the floor, the node treats that entry as deleted.
@@ -142,6 +143,7 @@ export class Oracle {
   readonly #highestFloor: (token: number) => number
   readonly #highestDropped: (token: number) => number
   readonly #note: (text: string) => void
+  readonly #count: (event: string) => void
   readonly #coordinatorBeside: (node: SimNode, token: number) => SimNode | undefined
   readonly #isReplaced: (node: SimNode, token: number) => boolean
   readonly #onAcknowledged: (write: Acknowledgement) => void
@@ -149,6 +151,7 @@ export class Oracle {
   constructor(keys: readonly SimKey[], options: OracleOptions) {
     const { now, copies, note, coordinatorBeside, isReplaced, onAcknowledged, highestFloor, highestDropped } = options
     this.#isIsolated = options.isIsolated
+    this.#count = options.count
     this.#hedgedLagMs = options.hedgedLagMs
     this.#highestDropped = highestDropped
     this.#highestFloor = highestFloor
@@ -322,9 +325,9 @@ export class Oracle {
     const hides =
       promise !== undefined && promise.version < version && history.issued.get(promise.version)?.type === 'entry'
     if (hides && !history.isGone(promise.version, goneAt) && !history.isDeletedAbove(promise.version)) {
-      if (!this.#mayFloorHide(history, promise.version)) {
+      if (this.#mayFloorHide(history, promise.version)) this.#count('entry removed by a floor')
+      else
         this.breach(`${node.name} deleted ${key.name} at ${promise.version} because of a version floor of ${version}`)
-      }
     }
     history.holders.delete(node)
     history.everHeld.set(node, Math.max(history.everHeld.get(node) ?? 0, version))

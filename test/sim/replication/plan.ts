@@ -10,6 +10,7 @@ import type { ReplicationSettings } from '#node/replication/settings.js'
 import type { DeletionBudgets } from '#node/store/version-floors.js'
 import { retainedBytesFor } from '../../node/replication/bare-parts.ts'
 import { seedsFrom } from '../plans.ts'
+import { type HeavyDeletes, heavyDeletesPlanOf } from './heavy-deletes.ts'
 import type { Phase } from './joins.ts'
 import { oneFaultPlanOf } from './one-fault.ts'
 import { between, integerBetween, oneOf, type Random, type Range, streamOf } from './streams.ts'
@@ -143,6 +144,8 @@ export interface Plan {
   readonly stallsFills?: boolean
   /** Whether a client increments all counters at the node of the plan's only fault, just as that fault ends. */
   readonly hasReturningClient?: boolean
+  /** The workload of sessions beside many deletes or expiries, if it runs. */
+  readonly heavyDeletes?: HeavyDeletes
   readonly chaosMs: number
   readonly faults: readonly Fault[]
 }
@@ -167,6 +170,9 @@ export const unequalFrom = 100_000_000
 
 /** Random seeds from this one upward generate plans with one network fault instead (one-fault.ts). */
 export const oneFaultFrom = 200_000_000
+
+/** Random seeds from this one upward generate a partition with heavy deletes instead (heavy-deletes.ts). */
+export const heavyDeletesFrom = 300_000_000
 
 /**
  * The first seeds of each range have neither workloads on collections nor large values. Planted bugs name them, so
@@ -215,6 +221,7 @@ export function breaksLinks({ type }: Fault): boolean {
  * that the invariants that need a healthy network, such as linearizability, are checked.
  */
 export function planOf(seed: number): Plan {
+  if (seed >= heavyDeletesFrom) return heavyDeletesPlanOf(seed)
   if (seed >= oneFaultFrom) return oneFaultPlanOf(seed)
   const random = streamOf(seed, 'plan')
   const isTiny = seed >= tinyFrom

@@ -65,7 +65,7 @@ export function run(plan: Plan, options: { keepsLines?: boolean } = {}): Result 
 
 function phases(world: World): void {
   const { plan, schedule, chaos, traffic, counting, clearing, tickets, deleting, collecting, oracle } = world
-  const loads = [traffic, counting, clearing, tickets, deleting, collecting, world.typedCalls]
+  const loads = [traffic, counting, clearing, tickets, deleting, collecting, world.typedCalls, world.sessions]
   const isBroken = () => oracle.breaches.length > 0
   const wait = (ms: number) => !schedule.runUntil(world.now + ms, isBroken)
   for (const name of world.seedNames) world.start(name)
@@ -94,6 +94,7 @@ function phases(world: World): void {
   counting.check()
   clearing.check()
   deleting.check()
+  world.sessions.check()
   if (!wait(callMsMax)) return
   checkIdle(world)
   for (const { store } of world.running) store.audit()

@@ -711,7 +711,7 @@ export class SimNode implements Server {
       if (store.version(location, this.localNow) !== undefined) continue
       // A Redis client's delete on the coordinator itself has no idempotency key, but it is newer than all of these.
       const gone = [
-        store.floors.floor(location.token, cache),
+        store.floors.floorOfKey(location),
         store.expiredVersion(location),
         store.evictionThreshold(location),
       ]

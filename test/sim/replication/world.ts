@@ -14,6 +14,7 @@ import { Clearing } from './commands/clearing.ts'
 import { Collecting } from './commands/collecting.ts'
 import { Counting } from './commands/counting.ts'
 import { Deleting } from './commands/deleting.ts'
+import { Sessions } from './commands/sessions.ts'
 import { Tickets } from './commands/tickets.ts'
 import { TypedCalls } from './commands/typed-calls.ts'
 import { Coordination } from './coordination.ts'
@@ -78,6 +79,7 @@ export class World {
   readonly clearing: Clearing
   readonly tickets: Tickets
   readonly deleting: Deleting
+  readonly sessions: Sessions
   readonly collecting: Collecting
   readonly typedCalls: TypedCalls
   readonly clients: readonly SimClient[]
@@ -122,6 +124,7 @@ export class World {
       now,
       copies: plan.copies,
       note: (text) => this.log(text),
+      count: (what) => this.count(what),
       highestFloor: (token) => Math.max(0, ...this.running.map(({ store }) => store.floors.floor(token))),
       highestDropped: (token) => Math.max(0, ...this.running.map(({ store }) => store.floors.dropped(token))),
       coordinatorBeside: (node, token) => {
@@ -158,6 +161,7 @@ export class World {
     this.clearing = new Clearing(this)
     this.tickets = new Tickets(this)
     this.deleting = new Deleting(this)
+    this.sessions = new Sessions(this)
     this.collecting = new Collecting(this)
     this.typedCalls = new TypedCalls(this)
     this.clients = Array.from({ length: plan.clients }, (_, index) => new SimClient(this, `client-${index + 1}`))

@@ -5,6 +5,7 @@
  *
  *  - A key whose deletion was acknowledged is not read while no link is broken, nor after the fleet has healed.
  *  - A key that was not deleted is still there at the end, unless links were broken or too many processes crashed.
+ *    A loss that broken links excuse counts as a 'lost undeleted key'.
  */
 import { type ByteCommand, encodeTag, packTags } from '@ringhold/sdk/internal/protocol'
 import { tagHash } from '#node/store/tag-log.js'
@@ -28,7 +29,7 @@ const gapMs = 25
  * An acknowledged write or delete. `copies` is the number of copies reported in the acknowledgement. `lossesBefore` is
  * the number of nodes that had already been lost with their data when the operation started.
  */
-interface Acknowledged {
+export interface Acknowledged {
   readonly copies: number
   readonly lossesBefore: number
 }
@@ -37,6 +38,7 @@ interface Written extends Acknowledged {
   readonly key: SimKey
   readonly version: number
   isDoomed: boolean
+  isMissed?: boolean
   deleted: (Acknowledged & { readonly how: string }) | undefined
 }
 
@@ -46,7 +48,7 @@ export class Deleting {
   readonly #written: Written[] = []
   #nextKey = 0
   /** The number of node processes that ended without handing their data over to other nodes. */
-  #losses = 0
+  losses = 0
   #wasAlwaysStrict = true
   #isOn = false
 
@@ -57,7 +59,7 @@ export class Deleting {
 
   start(): void {
     const { schedule, plan } = this.#world
-    if (plan.limits === undefined) return
+    if (plan.limits === undefined || plan.heavyDeletes !== undefined) return
     this.#isOn = true
     const next = () => {
       if (!this.#isOn) return
@@ -77,7 +79,7 @@ export class Deleting {
       membership.self.status === 'left' &&
       ring.members.length >= this.#world.plan.copies &&
       engine.status.strayTokens === 0
-    if (!isHandedOver) this.#losses++
+    if (!isHandedOver) this.losses++
   }
 
   /**
@@ -85,7 +87,7 @@ export class Deleting {
    * half of the tombstone grace period.
    */
   rejoinedEmpty(): void {
-    this.#losses++
+    this.losses++
   }
 
   /** Reads every key that was written. */
@@ -106,7 +108,7 @@ export class Deleting {
     if (this.#nextKey === keyCount) return
     const key = keysOf(firstKey + keyCount)[firstKey + this.#nextKey++] as SimKey
     const tags = key.index % 2 === 0 ? packTags([key.name]) : undefined
-    const lossesBefore = this.#losses
+    const lossesBefore = this.losses
     this.#call(key, { type: 'set', cache, key: key.bytes, value: key.bytes, contentType, tags }, (ending) => {
       if (ending.type !== 'created' && ending.type !== 'replaced') return
       const { version, copies } = ending
@@ -116,7 +118,7 @@ export class Deleting {
 
   #delete(written: Written): void {
     const { key } = written
-    const lossesBefore = this.#losses
+    const lossesBefore = this.losses
     written.isDoomed = true
     this.#call(key, { type: 'delete', cache, key: key.bytes }, (ending) => {
       if (ending.type !== 'deleted' && ending.type !== 'absent') return
@@ -128,7 +130,7 @@ export class Deleting {
   }
 
   #invalidateTagOf(written: Written): void {
-    const lossesBefore = this.#losses
+    const lossesBefore = this.losses
     written.isDoomed = true
     this.#invalidate([written.key.name], ({ clock, members }) => {
       const copies = Math.min(this.#world.plan.copies, members)
@@ -165,11 +167,14 @@ export class Deleting {
     this.#call(key, { type: 'get', cache, key: key.bytes }, (ending) => {
       if (!wasStrict || !oracle.isStrict) return
       if (ending.type === 'hit' && deleted !== undefined && ending.version === written.version) {
-        if (this.#mustSurvive(deleted))
+        if (this.mustSurvive(deleted))
           oracle.breach(`${key.name} at ${ending.version} was read although it was ${deleted.how}`)
       } else if (ending.type === 'miss' && deleted !== undefined) this.#world.count('stayed deleted')
-      else if (ending.type === 'miss' && !written.isDoomed && this.#wasAlwaysStrict && this.#mustSurvive(written)) {
-        const mayLose = plan.faults.some((fault) => breaksLinks(fault) || fault.type === 'squeeze')
+      else if (ending.type === 'miss' && !written.isDoomed && this.mustSurvive(written)) {
+        const isSqueezed = plan.faults.some(({ type }) => type === 'squeeze')
+        if (!isSqueezed && !written.isMissed) this.#world.count('lost undeleted key')
+        written.isMissed = true
+        const mayLose = isSqueezed || !this.#wasAlwaysStrict || plan.faults.some(breaksLinks)
         if (!mayLose) oracle.breach(`${key.name} at ${written.version} was never deleted and is missing`)
       }
     })
@@ -179,12 +184,12 @@ export class Deleting {
    * Returns true if an acknowledged write or delete must have survived. That is the case if its number of copies
    * exceeds the number of nodes lost since it started.
    */
-  #mustSurvive({ copies, lossesBefore }: Acknowledged): boolean {
+  mustSurvive({ copies, lossesBefore }: Acknowledged): boolean {
     const { running, plan } = this.#world
     // A leaving node drops its entries before it exits. If the number of remaining nodes is below the replication
     // factor, no other node can take that copy. Count such a node as lost already.
     const leaving = running.filter(({ isLeaving, ring }) => isLeaving && ring.members.length < plan.copies).length
-    return this.#losses + leaving - lossesBefore < Math.min(copies, this.#world.plan.copies)
+    return this.losses + leaving - lossesBefore < Math.min(copies, this.#world.plan.copies)
   }
 
   #call(key: SimKey, command: ByteCommand, end: (ending: Ending) => void): void {
