@@ -11,9 +11,10 @@ import { untilAborted } from '../time/aborts.ts'
 import type { Runtime, Timer } from '../time/timers.ts'
 import type { Validator, Verdict } from '../validation/validator.ts'
 import { cachedValueOf, isWithin, leave, type RequestedKey, readAll, shared } from './key-reads.ts'
-import { isNull, type LoadRequest, loadAll, type MissingKey } from './load.ts'
+import { isNull, type LoadRequest, type MissingKey } from './load.ts'
 import { LoadedStreams } from './loaded-streams.ts'
 import type { Flight, LoadFailure, LoadResult } from './singleflight.ts'
+import { loadAll } from './start-loads.ts'
 
 /** The setting with which a call's steps wait for earlier bursts. */
 export const waitingForBursts = { waitsFor: 'bursts' } as const
