@@ -279,7 +279,9 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
   /** Ends a read with a replica's answer, and abandons the attempt at the coordinator. */
   answeredBy(replica: Endpoint, outcome: Outcome): void {
     cancel(this)
+    const coordinator = this.parts.fleet.coordinatorAt(this.#token)
     this.servedBy(replica)
+    if (coordinator !== undefined) coordinator.connection.readMs = 0
     this.complete(outcome)
   }
 
@@ -311,6 +313,7 @@ export class Call<C extends Command = Command, R = unknown> extends Delivery<Cal
   protected override servedBy(endpoint: Endpoint): void {
     const { runtime, inFlight, busyWait } = this.parts
     super.servedBy(endpoint)
+    if (this.command.type === 'get') endpoint.connection.readMs = runtime.now() - this.sentMs
     if (inFlight.calls === 1) busyWait.ended(runtime.now() - this.sentMs)
   }
 

@@ -8,11 +8,13 @@ import { Task } from '../call/deadlocks.ts'
 import { copyOfEncoded, type Encoded, lacksCodecFor } from '../codecs/codec.ts'
 import { RingholdError, type Version } from '../protocol/index.ts'
 import { untilAborted } from '../time/aborts.ts'
+import { type AsyncContext, captureContext } from '../time/async-context.ts'
 import type { Runtime, Timer } from '../time/timers.ts'
 import type { Validator, Verdict } from '../validation/validator.ts'
 import { cachedValueOf, isWithin, leave, type RequestedKey, readAll, shared } from './key-reads.ts'
-import { isNull, type LoadRequest, type MissingKey } from './load.ts'
+import { isNull, knownTagsOf, type LoadRequest, type MissingKey } from './load.ts'
 import { LoadedStreams } from './loaded-streams.ts'
+import { ReloadWait } from './reload-wait.ts'
 import type { Flight, LoadFailure, LoadResult } from './singleflight.ts'
 import { loadAll } from './start-loads.ts'
 
@@ -45,8 +47,7 @@ export interface Reloaded {
 
 /** One call that did not find a fresh value at once. It starts or joins loads, and falls back to stale values. */
 export class Caller {
-  /** The streams of this call's loader. `valuesOf` ends them itself, but the user of `reload` must do so. */
-  readonly streams = new LoadedStreams()
+  readonly #streams = new LoadedStreams()
   readonly #request: LoadRequest
   readonly #runtime: Runtime
   /** When the call began, on the logical clock that orders this process's calls and loads. */
@@ -56,17 +57,36 @@ export class Caller {
   #failedJoins: Map<string, number> | undefined
   /** The keys whose load has given a stream to another caller, so that this call runs its own loader at once. */
   #streamedKeys: Set<string> | undefined
+  /** The waits for the leases of the reloads that this call has begun, and whose values it may not wait for. */
+  #reloadWaits: ReloadWait[] | undefined
+  #asyncContext: AsyncContext | undefined
+  #isRefresh = false
+  #hasEnded = false
   #softTimer: Timer | undefined
   #softTimeout: Promise<undefined> | undefined
 
-  constructor(request: Omit<LoadRequest, 'untilMs' | 'streams'>, begunAt: number, job: Job | undefined) {
+  constructor(request: Omit<LoadRequest, 'untilMs' | 'streams' | 'caller'>, begunAt: number, job: Job | undefined) {
     const { context, settings: given, load, isBatch } = request
     // The later steps of a burst's call start in small jobs, but are still part of that burst.
     const settings = job?.isBurst ? { ...given, call: { ...given.call, ...waitingForBursts } } : given
     this.#runtime = context.engine.runtime
     const untilMs = this.#runtime.now() + settings.loadTimeoutMs
-    this.#request = { context, settings, load, isBatch, untilMs, streams: this.streams }
+    this.#request = { context, settings, load, isBatch, untilMs, streams: this.#streams, caller: this }
     this.#begunAt = begunAt
+  }
+
+  get hasEnded(): boolean {
+    return this.#hasEnded || this.#request.settings.call.signal?.aborted === true
+  }
+
+  awaits(key: string): boolean {
+    return !this.hasEnded && !this.#values.has(key)
+  }
+
+  /** Ends the call, which returns `values`. `valuesOf` does so itself, but the user of `reload` must call it. */
+  end(values: Iterable<unknown>): void {
+    this.#hasEnded = true
+    this.#streams.end(values)
   }
 
   /** Returns each key's value: the one that the cache read found if it is usable, and otherwise a newly loaded one. */
@@ -95,10 +115,11 @@ export class Caller {
         signal?.throwIfAborted()
         await readAll(context, settings, reachable, context.kept.findAll(reachable.map(({ command }) => command.key)))
       }
-      this.streams.end(this.#values.values())
+      if (this.#reloadWaits !== undefined) for (const wait of this.#reloadWaits) await wait.finish(settings.call.signal)
+      this.end(this.#values.values())
       return this.#values
     } finally {
-      this.streams.end([])
+      this.end([])
       this.#runtime.clearTimeout(this.#softTimer)
     }
   }
@@ -111,6 +132,7 @@ export class Caller {
     const { signal } = this.#request.settings.call
     const mayBeNested = Task.isAnyRunning
     this.#values.clear()
+    this.#isRefresh = true
     const [wait] = this.#join([requested]) as [LoadWait]
     const { flight, isJoined } = wait
     if (!isJoined) flight.isRefresh = true
@@ -130,10 +152,11 @@ export class Caller {
    */
   #join(keys: readonly RequestedKey[]): LoadWait[] {
     const { context, settings } = this.#request
-    const { staleMs, staleIfErrorMs, errorBackoffMs, tags } = settings
+    const { staleMs, staleIfErrorMs, errorBackoffMs, softTimeoutMs } = settings
     const { loads } = context
     const waits: LoadWait[] = []
     const missing: MissingKey[] = []
+    let mayReturnFirst = false
     for (const requested of keys) {
       const { key, command, reader, found } = requested
       const version = found instanceof Object ? found.version : undefined
@@ -144,21 +167,42 @@ export class Caller {
       }
       const isStreamed = this.#streamedKeys?.delete(key) === true
       const joined = isStreamed ? undefined : this.#flightToJoin(requested)
-      const flight = joined ?? loads.begin(reader, typeof tags === 'function' ? [] : tags)
+      const flight = joined ?? loads.begin(reader, knownTagsOf(settings))
       if (joined === undefined) {
         if (found === 'locked') context.engine.events.report(lockedError(key), true)
         const readLease = found === undefined ? loads.takeLease(reader) : undefined
         const isWritable = typeof found !== 'string' && !isStreamed
         missing.push({ key, command, flight, isWritable, version, canServeStale, readLease })
+        mayReturnFirst ||=
+          isWritable && isWithin(found, softTimeoutMs === undefined ? staleMs : Math.max(staleMs, staleIfErrorMs))
       }
       if (isWithin(found, staleMs)) {
         flight.isInBackground = true
         this.#serveCached(requested)
-      } else waits.push(this.#waitOf(requested, flight, joined !== undefined))
+        continue
+      }
+      if (joined !== undefined) this.#standBy(joined, key, canServeStale)
+      waits.push(this.#waitOf(requested, flight, joined !== undefined))
     }
     for (const { reader, found } of keys) loads.dropLease(reader, found === undefined)
-    if (missing.length > 0) void loadAll(this.#request, missing)
+    if (missing.length > 0)
+      void loadAll(this.#request, missing, mayReturnFirst ? this.#newReloadWait(missing) : undefined)
     return waits
+  }
+
+  #newReloadWait(keys: readonly MissingKey[]): ReloadWait {
+    const { context, settings } = this.#request
+    const wait = new ReloadWait(context.engine, keys, settings.call.timeoutMs)
+    this.#reloadWaits = [...(this.#reloadWaits ?? []), wait]
+    return wait
+  }
+
+  /** Offers to take over a load. Its other callers rely on whether it is a refresh, so that must not change. */
+  #standBy(flight: Flight, key: string, canServeStale: boolean): void {
+    if (flight.hasStarted || flight.hasEnded || flight.isRefresh !== this.#isRefresh) return
+    this.#asyncContext ??= captureContext()
+    flight.standbys ??= []
+    flight.standbys.push({ request: this.#request, key, canServeStale, context: this.#asyncContext })
   }
 
   /** Counts a key that was served at once as a hit, and one that waits for a load as a miss, unless it failed open. */

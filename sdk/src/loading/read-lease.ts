@@ -12,9 +12,9 @@
  * otherwise record the load again after an invalidation, and let it store an outdated value.
  */
 import type { FeatureEngine } from '../engine.ts'
-import { type GetCommand, handOverMs, type Outcome } from '../protocol/index.ts'
+import type { GetCommand, Outcome } from '../protocol/index.ts'
 import { untilDeadline } from '../time/aborts.ts'
-import { leaseMs, newLeaseId, renewEveryMs, sendLeases, waitMs } from './lease.ts'
+import { handOverOf, leaseMs, newLeaseId, renewEveryMs, sendLeases, waitMs } from './lease.ts'
 import type { Grant, RequestedLease } from './singleflight.ts'
 
 export class ReadLease implements RequestedLease {
@@ -98,12 +98,8 @@ export class ReadLease implements RequestedLease {
   }
 
   #giveBack(): void {
-    const { cache, key } = this.#key
-    const { lease } = this
     const engine = this.#engine
-    const condition = { type: 'lease', versions: [lease] } as const
-    const command = { type: 'lease', cache, key, lease, condition, ttlMs: handOverMs, waitMs: 0 } as const
     this.#state = 'over'
-    void sendLeases(engine, [command], engine.settings)
+    void sendLeases(engine, [handOverOf(this.#key, this.lease)], engine.settings)
   }
 }

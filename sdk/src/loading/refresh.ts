@@ -53,14 +53,14 @@ export async function refresh<T>(
       loaded = result ?? loaded
       if (loaded !== undefined && found === 'unreachable') break
     } catch (error) {
-      caller.streams.end([])
+      caller.end([])
       throw error
     } finally {
       // A refresh keeps waiting for the lease, because concurrent loads would cancel each other.
       loads.leave(reader, true)
     }
   }
-  caller.streams.end([loaded.value])
+  caller.end([loaded.value])
   return loaded.value as T
 }
 

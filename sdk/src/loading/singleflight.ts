@@ -14,9 +14,11 @@ import { Task } from '../call/deadlocks.ts'
 import { keyIdOf } from '../call/order/key-order.ts'
 import type { Encoded } from '../codecs/codec.ts'
 import { type GetCommand, InFlightMap, type Leasing, type RingholdError, type Version } from '../protocol/index.ts'
+import type { AsyncContext } from '../time/async-context.ts'
 import type { Runtime } from '../time/timers.ts'
+import type { LoadRequest } from './load.ts'
 
-/** How a load ended for one caller. 'changed' means that the caller must read the key again. */
+/** How a load ended for one caller. After 'changed' or 'abandoned', the caller must read the key again. */
 export type LoadResult =
   | { readonly type: 'loaded'; readonly value: Encoded | undefined }
   /** A value without a stored form, which all callers share. It is the output of `schema`, if there is one. */
@@ -25,6 +27,8 @@ export type LoadResult =
   | { readonly type: 'stream'; readonly value: unknown; readonly by: object }
   | LoadFailure
   | { readonly type: 'changed' }
+  /** No loader has started, because the calls that could have run one have ended. */
+  | { readonly type: 'abandoned' }
 
 /** A load that ended with an error. */
 export interface LoadFailure {
@@ -44,9 +48,13 @@ export interface LoadFailure {
 }
 
 export const changed: LoadResult = { type: 'changed' }
+export const abandoned: LoadResult = { type: 'abandoned' }
 
-/** The maximum number of keys for which a client remembers a failed load, for `errorBackoffMs`. */
+/** The most keys for which a client remembers a failed load, for `errorBackoffMs`, or reloads that it has given up. */
 export const failedLoadsMax = 10_000
+
+/** The client emits an error when it has given up this many reloads of a stale value in a row. */
+export const giveUpsMax = 3
 
 /**
  * The most loads of a key by other clients that a client waits for without getting a value. It then loads the key
@@ -62,11 +70,22 @@ export function nextTime(): number {
   return ++clock
 }
 
+/** A call that waits for another call's load, and takes it over if that call ends before its loader has started. */
+export interface Standby {
+  readonly request: LoadRequest
+  readonly key: string
+  readonly canServeStale: boolean
+  /** The async context of the call, in which its loader must run. */
+  readonly context: AsyncContext
+}
+
 /** The load of one key, from the lease request until its callers have a result. */
 export class Flight {
   readonly task = new Task()
   /** The tags that the value will be stored with, as far as they are known before it has been loaded. */
-  readonly tags: readonly string[]
+  tags: readonly string[]
+  /** The calls that have joined the load before its loader started, in that order. */
+  standbys: Standby[] | undefined
   /** Whether the key has changed since the loader started, so that the value must be neither stored nor shared. */
   isSuperseded = false
   /** Whether the fleet has stored the loaded value. */
@@ -129,6 +148,7 @@ export class Flight {
   end(result: LoadResult): void {
     if (!this.hasEnded) this.#onEnd(result)
     this.task.delegate = undefined
+    this.standbys = undefined
     this.endedAt = Math.min(this.endedAt, nextTime())
     this.#result.resolve(result)
     const sharesValue = result.type === 'loaded' || result.type === 'unencoded'
@@ -211,6 +231,8 @@ export class Loads {
    * For each key, when reloading its stale value last failed, and that value's version. The oldest failure comes first.
    */
   readonly #failures = new Map<string, { readonly version: Version; atMs: number }>()
+  /** For each key, how many reloads of its stale value were given up in a row. The oldest count comes first. */
+  readonly #giveUps = new Map<string, { readonly version: Version; readonly count: number }>()
   readonly #runtime: Runtime
 
   constructor(runtime: Runtime) {
@@ -272,6 +294,7 @@ export class Loads {
   begin({ readers }: Reader, tags: readonly string[]): Flight {
     const flight = new Flight(tags, readers.fruitlessWaits < fruitlessWaitsMax, (result) => {
       if (result === changed) readers.fruitlessWaits++
+      if (result === abandoned && readers.flight === flight) readers.flight = undefined
       this.leave({ readers })
     })
     readers.count++
@@ -302,10 +325,21 @@ export class Loads {
 
   /** Records that the stale value with this version could not be reloaded. */
   noteFailure(key: KeyOfCache, version: Version): void {
+    setNewest(this.#failures, keyIdOf(key), { version, atMs: this.#runtime.now() })
+  }
+
+  /** Counts a reload of the stale value with this version that was given up. Returns true each `giveUpsMax` times. */
+  noteGiveUp(key: KeyOfCache, version: Version): boolean {
     const id = keyIdOf(key)
-    this.#failures.delete(id)
-    this.#failures.set(id, { version, atMs: this.#runtime.now() })
-    if (this.#failures.size > failedLoadsMax) this.#failures.delete(this.#failures.keys().next().value as string)
+    const before = this.#giveUps.get(id)
+    const count = before?.version === version ? before.count + 1 : 1
+    setNewest(this.#giveUps, id, { version, count })
+    return count % giveUpsMax === 0
+  }
+
+  /** Records that a reload of the key starts. */
+  forgetGiveUps(key: KeyOfCache): void {
+    if (this.#giveUps.size > 0) this.#giveUps.delete(keyIdOf(key))
   }
 
   /** Returns the results of the background reloads that are in flight. */
@@ -326,8 +360,15 @@ export class Loads {
   }
 }
 
+/** Makes an entry the newest of a table, which drops its oldest beyond `failedLoadsMax`. */
+function setNewest<T>(table: Map<string, T>, id: string, entry: T): void {
+  table.delete(id)
+  table.set(id, entry)
+  if (table.size > failedLoadsMax) table.delete(table.keys().next().value as string)
+}
+
 /** Like `Promise.withResolvers`, which is missing if the application has made Bluebird the global `Promise`. */
-class Deferred<T> {
+export class Deferred<T> {
   resolve!: (value: T) => void
   readonly promise = new Promise<T>((resolve) => {
     this.resolve = resolve

@@ -54,6 +54,10 @@ export class SendWindow {
     this.#roundTripMs = roundTripMs
   }
 
+  get roundTripMs(): number {
+    return this.#roundTripMs
+  }
+
   /** The number of commands that may be sent now. */
   get available(): number {
     return this.isLimited ? Math.max(0, Math.floor(this.#size) - this.#unread) : Number.POSITIVE_INFINITY
