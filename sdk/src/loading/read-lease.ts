@@ -77,8 +77,9 @@ export class ReadLease implements RequestedLease {
   take(): Grant | undefined {
     if (this.#state !== 'granted') return void this.drop(true)
     this.#state = 'over'
-    const isRecent = this.#engine.runtime.now() - (this.#grantedMs as number) < renewEveryMs
-    return { lease: this.lease, isCertain: isRecent && !this.#needsCheck }
+    const grantedMs = this.#grantedMs as number
+    const isRecent = this.#engine.runtime.now() - grantedMs < renewEveryMs
+    return { lease: this.lease, isCertain: isRecent && !this.#needsCheck, recordedUntilMs: grantedMs + this.loadMs }
   }
 
   /**

@@ -176,6 +176,7 @@ export class Flight {
 export interface Grant {
   readonly lease: number
   readonly isCertain: boolean
+  readonly recordedUntilMs: number
 }
 
 /** The lease that a read has requested. read-lease.ts implements and explains it. */
