@@ -41,3 +41,25 @@ test('with `missingTtlMs: 0`, null and undefined are returned, are not stored, a
     t.strictSame([await cache.exportEntry('row'), await cache.exportEntry('other')], [undefined, undefined])
   }
 })
+
+test('an entry with a stale period and no TTL works like any other entry without one', async (t) => {
+  const nodes = (await sharedFleet(2)).map(({ clientUrl }) => clientUrl)
+  for (const nearCache of [undefined, {}]) {
+    await using client = await Ringhold.connect({ nodes, timeoutMs: 30_000, nearCache })
+    const contentType = 'application/json; stale-ms=600000'
+    const writes = {
+      nothing: async () => {},
+      increment: () => client.increment('kept', 0),
+      update: () => client.update('kept', () => 5),
+      getOrSet: () => client.getOrSet('kept', () => 6, { ttlMs: 1_000, staleMs: 1_000 }),
+    }
+    for (const [name, write] of Object.entries(writes)) {
+      await client.importEntry('kept', { value: Buffer.from('5'), contentType })
+      await write()
+      const [entry, exported] = [await client.getEntry('kept'), await client.exportEntry('kept')]
+      t.strictSame([entry?.value, entry?.ttlMs, exported?.expiresAt], [5, undefined, undefined], name)
+      const { status, headers } = await fetch(`${nodes[0]}/v1/caches/default/keys/kept`)
+      t.strictSame([status, headers.get('ttl-ms')], [200, null], name)
+    }
+  }
+})

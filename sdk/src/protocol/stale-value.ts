@@ -86,13 +86,13 @@ export function keptOf(hit: Hit): UnmarkedHit {
   const { contentType } = hit
   const staleMs = staleMsOf(contentType)
   if (staleMs === undefined) return { hit, isMissing: contentType === missingType }
-  const { version, ttlMs = Number.POSITIVE_INFINITY, value, tags } = hit
+  const { version, ttlMs, value, tags } = hit
   const unmarked = {
     type: 'hit',
     value,
     contentType: unmarkedType(contentType),
     version,
-    ttlMs: ttlMs - staleMs,
+    ttlMs: ttlMs === undefined ? undefined : ttlMs - staleMs,
     ...(tags && { tags }),
     ...('decoded' in hit && { decoded: hit.decoded }),
   } as const

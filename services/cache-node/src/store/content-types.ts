@@ -99,10 +99,12 @@ export function absenceOf({ contentType }: Pick<Entry, 'contentType'>): 'never' 
  * exist.
  */
 export function freshOf<E extends Pick<Entry, 'contentType' | 'expiresAt'>>(entry: E, now: number): E | undefined {
-  const { contentType, expiresAt = Number.POSITIVE_INFINITY } = entry
+  const { contentType, expiresAt } = entry
   if (contentType === missingType) return undefined
   const staleMs = staleMsOf(contentType)
   if (staleMs === undefined) return entry
+  // An import or an HTTP client can store the period without a TTL. Such an entry never becomes stale.
+  if (expiresAt === undefined) return { ...entry, contentType: unmarkedType(contentType) }
   const freshUntil = expiresAt - staleMs
   return freshUntil > now ? { ...entry, contentType: unmarkedType(contentType), expiresAt: freshUntil } : undefined
 }
