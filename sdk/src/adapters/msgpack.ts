@@ -90,7 +90,7 @@ extensionCodec.register({
 const format: Format = {
   name: 'MessagePack',
   keepsViews: true,
-  isLenient: false,
+  refusals: 'strict',
   nonFinite: (value) => value,
   undefinedItem: () => null,
   bigint: (value) => value,

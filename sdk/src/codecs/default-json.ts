@@ -20,7 +20,7 @@ export const json: Codec = asBuiltIn({
 
 /** Serializes a value as `typedJson` if it contains one of that format's types, and otherwise exactly like `jsonOf`. */
 export function typedOrPlainJsonOf(value: unknown, events?: ValueWarner): { text: string; contentType: string } {
-  const format = new TypedFormat(true)
+  const format = new TypedFormat({ refusals: 'lenient', isAlwaysTyped: false })
   const text = jsonInFormat(value, format, events)
   if (text === undefined) return { text: deepJsonOf(value, events), contentType: jsonType }
   return { text, contentType: format.isTyped ? typedType : jsonType }

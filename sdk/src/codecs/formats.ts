@@ -9,12 +9,18 @@
  *       an instance of another class                          its fields
  *
  * A model is an instance of a class below the top of the value. It may lead to a socket or hold a WeakMap beside its
- * data, so fewer objects are refused inside it, or in the result of its `toJSON`.
+ * data, so fewer objects are refused inside it, or in the result of its `toJSON`. That depends on a format's `refusals`:
+ *
+ *       inside a model (see `OpaqueKind`)    'lenient'     'strict'
+ *       container                            refused       refused
+ *       error                                its fields    refused
+ *       fieldless                            its fields    refused
+ *       built-in, or a stream with fields    its fields    its fields
  */
 import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
 import type { ValueWarner } from './members.ts'
-import { badValueOf, hidesContent, isAwaitable, lossOf, type MemberName, Refusal } from './refusals.ts'
+import { badValueOf, isAwaitable, lossOf, type MemberName, type OpaqueKind, opaqueKindOf, Refusal } from './refusals.ts'
 import { type StandardKind, standardKindOf } from './standard-types.ts'
 import { hasMember, isPlain, isStream, type Methods } from './streams.ts'
 import type { TypedArray } from './typed-arrays.ts'
@@ -24,8 +30,8 @@ export interface Format {
   readonly name: string
   /** Whether the format stores every view of bytes as it is, even a DataView or an array that has `toJSON`. */
   readonly keepsViews: boolean
-  /** Whether it stores the fields of a thenable with data, and of an error or another opaque object in a model. */
-  readonly isLenient: boolean
+  /** The column of the table above. A lenient format also stores the fields of a thenable with data. */
+  readonly refusals: 'lenient' | 'strict'
   readonly nonFinite: (value: number, name: MemberName) => unknown
   /** Converts undefined in an array, a Map or a Set. */
   readonly undefinedItem: () => unknown
@@ -120,7 +126,7 @@ function formOf(member: unknown, name: MemberName, { keepsViews }: Format): unkn
 const { isRawJSON } = JSON as JSON & { isRawJSON(value: unknown): boolean }
 
 function convertInstance(value: object, name: MemberName, walk: Walk): unknown {
-  const { format, isInModel } = walk
+  const { format } = walk
   if (types.isDate(value)) return format.date(value, name)
   const tag = Object.prototype.toString.call(value).slice('[object '.length, -1)
   // Each of these checks is a call into Node.js, which an instance of the application's own class does not need.
@@ -133,10 +139,15 @@ function convertInstance(value: object, name: MemberName, walk: Walk): unknown {
     const kind = standardKindOf(value)
     if (kind !== undefined) return format.standard(value, name, kind)
   }
-  if (hidesContent(value, tag, isInModel ? (format.isLenient ? 'containers' : 'opaque') : 'all'))
-    refuse(value, name, walk)
+  const opaque = opaqueKindOf(value, tag)
+  if (opaque !== undefined && isRefused(opaque, walk)) refuse(value, name, walk)
   checkMethods(value, name, walk)
   return convertFields(value, name, walk, inModel(walk, name))
+}
+
+function isRefused(kind: OpaqueKind, { format, isInModel }: Walk): boolean {
+  if (!isInModel || kind === 'container') return true
+  return format.refusals === 'strict' && kind !== 'built-in'
 }
 
 /** Converts an object to its fields. An instance, whose methods have been checked, has an `inner` walk for them. */
@@ -163,9 +174,10 @@ function convertFields(value: object, name: MemberName, walk: Walk, inner?: Walk
 function checkMethods(value: object, name: MemberName, walk: Walk): void {
   const { format, isInModel } = walk
   // A thenable with data may be the lazy relation of a row. Queries have `catch` too, or empty objects.
-  const mayBeRelation = () => format.isLenient && (isInModel || !('catch' in value)) && !hasMember(value, isEmpty)
+  const mayBeRelation = () =>
+    format.refusals === 'lenient' && (isInModel || !('catch' in value)) && !hasMember(value, isEmpty)
   if ('then' in value && isAwaitable(value) && !mayBeRelation()) refuse(value, name, walk)
-  if (!isInModel && Symbol.iterator in value && hidesContent(value, 'Object', 'containers')) refuse(value, name, walk)
+  if (!isInModel && Symbol.iterator in value && opaqueKindOf(value, 'Object') === 'container') refuse(value, name, walk)
   if (!isStream(value)) return
   walk.events?.onStream?.(value)
   if (!isInModel) refuse(value, name, walk)

@@ -6,10 +6,16 @@ import { badValue, badValueOf, checkAwaited, kindNameOf, Refusal, typedCure } fr
 import { isPlain, type Methods } from './streams.ts'
 import { kindOf } from './typed-arrays.ts'
 
-const plainFormat: Format = {
+export interface JsonFormat extends Format {
+  /** Whether the output is `typedJson` even if no member needs a tag. */
+  readonly isAlwaysTyped: boolean
+}
+
+const plainFormat: JsonFormat = {
   name: 'JSON',
   keepsViews: false,
-  isLenient: true,
+  refusals: 'lenient',
+  isAlwaysTyped: false,
   nonFinite: () => null,
   undefinedItem: () => null,
   bigint(value, name) {
@@ -37,17 +43,17 @@ export function jsonOf(value: unknown, events?: ValueWarner): string {
 }
 
 /** Serializes a value in one of the JSON formats. Returns undefined if the value is too deep for the walk. */
-export function jsonInFormat(value: unknown, format: Format, events: ValueWarner | undefined): string | undefined {
+export function jsonInFormat(value: unknown, format: JsonFormat, events: ValueWarner | undefined): string | undefined {
   checkAwaited(value)
   if (typeof value === 'number' && !Number.isFinite(value)) throw badValue(`${value} cannot be serialized as JSON`)
   if (value === undefined || typeof value === 'function' || typeof value === 'symbol')
     throw badValue(`a value of type ${typeof value} cannot be serialized as JSON`)
   const json = isPlainData(value) ? stringified(value, value) : '{}'
   // The walk tells an empty object from one that has lost its fields, and wraps one that looks like a tag.
-  if (json !== '{}' && (format.isLenient || !json.includes('{"$'))) return json
+  if (json !== '{}' && !(format.isAlwaysTyped && json.includes('{"$'))) return json
   try {
     const data = serializableOf(value, format, events)
-    return stringified(data, format.isLenient ? value : data)
+    return stringified(data, format.isAlwaysTyped ? data : value)
   } catch (error) {
     if (/^RangeError: Maximum call stack/.test(String((error as Error).cause))) return undefined
     throw error

@@ -38,18 +38,25 @@ export function isAwaitable(value: unknown): boolean {
 }
 
 /**
- * Returns whether an object's content is not in its fields. `tag` is its kind, as in `[object WeakMap]`. `finds` limits
- * the search to collections and buffers, or adds errors and the objects without fields, or all built-in objects.
+ * The kinds of objects whose content is not in their fields.
+ *
+ *       container    a collection or a buffer without fields, such as Headers, a Blob or an iterator
+ *       error        an Error
+ *       fieldless    another built-in object without fields, such as a WeakMap
+ *       built-in     a built-in object to which the application has added fields
  */
-export function hidesContent(value: object, tag: string, finds: 'containers' | 'opaque' | 'all'): boolean {
+export type OpaqueKind = 'container' | 'error' | 'fieldless' | 'built-in'
+
+/** Returns an object's kind, or undefined if its fields are its content. `tag` is as in `[object WeakMap]`. */
+export function opaqueKindOf(value: object, tag: string): OpaqueKind | undefined {
   const isContainer = Symbol.iterator in value || 'arrayBuffer' in value || tag.endsWith('ArrayBuffer')
-  if (isContainer && Object.keys(value).length === 0) return true
-  if (finds === 'containers') return false
-  if (tag === 'Object') return value instanceof Error
-  if (isError(value) || Object.keys(value).length === 0) return true
-  // The application may have added fields to a built-in object. An EventTarget has no content beside those.
+  if (isContainer && Object.keys(value).length === 0) return 'container'
+  if (tag === 'Object') return value instanceof Error ? 'error' : undefined
+  if (isError(value)) return 'error'
+  if (Object.keys(value).length === 0) return 'fieldless'
+  // An EventTarget has no content beside its fields.
   const Kind: unknown = tag !== 'EventTarget' && Reflect.get(globalThis, tag)
-  return finds === 'all' && (typeof Kind === 'function' ? value instanceof Kind : types.isKeyObject(value))
+  return (typeof Kind === 'function' ? value instanceof Kind : types.isKeyObject(value)) ? 'built-in' : undefined
 }
 
 /** Says what a format would lose of an object, and names the cure. */

@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer'
 import type { Codec } from './codec.ts'
 import { type Format, isObject } from './formats.ts'
-import { jsonInFormat } from './json.ts'
+import { type JsonFormat, jsonInFormat } from './json.ts'
 import { asBuiltIn } from './members.ts'
 import { badValue, type MemberName } from './refusals.ts'
 import {
@@ -34,7 +34,7 @@ export const typedType = 'application/vnd.ringhold+json'
 export const typedJson: Codec = asBuiltIn({
   contentType: typedType,
   encode(value, events) {
-    const text = jsonInFormat(value, new TypedFormat(false), events)
+    const text = jsonInFormat(value, new TypedFormat({ refusals: 'strict', isAlwaysTyped: true }), events)
     if (text === undefined) throw badValue('the value is nested too deeply for the typedJson codec')
     return text
   },
@@ -43,21 +43,22 @@ export const typedJson: Codec = asBuiltIn({
 
 const utf8 = new TextDecoder('utf-8', { fatal: true })
 
-export class TypedFormat implements Format {
+export class TypedFormat implements JsonFormat {
   readonly name = 'JSON'
   readonly keepsViews = false
-  readonly isLenient: boolean
-  /** Whether the output is `typedJson`. A lenient format writes plain JSON unless it has met a type that needs a tag. */
+  readonly refusals: Format['refusals']
+  readonly isAlwaysTyped: boolean
+  /** Whether the output is `typedJson`, because it always is, or because a member has needed a tag. */
   isTyped: boolean
 
-  constructor(isLenient: boolean) {
-    this.isLenient = isLenient
-    this.isTyped = !isLenient
+  constructor({ refusals, isAlwaysTyped }: Pick<JsonFormat, 'refusals' | 'isAlwaysTyped'>) {
+    this.refusals = refusals
+    this.isAlwaysTyped = this.isTyped = isAlwaysTyped
   }
 
   nonFinite(value: number, name: MemberName): unknown {
     // As the whole value, NaN, an infinity or an invalid Date is a mistake. `jsonInFormat` rejects their null.
-    if (name === undefined && this.isLenient) return null
+    if (name === undefined && !this.isAlwaysTyped) return null
     return this.#tagged({ $number: String(value) })
   }
 
@@ -73,7 +74,7 @@ export class TypedFormat implements Format {
     // The copy has no methods of a subclass.
     const date = new Date(value)
     if (!Number.isNaN(date.getTime())) return this.#tagged({ $date: date.toISOString() })
-    return name === undefined && this.isLenient ? null : this.#tagged({ $date: null })
+    return name === undefined && !this.isAlwaysTyped ? null : this.#tagged({ $date: null })
   }
 
   typedArray(value: TypedArray): unknown {
