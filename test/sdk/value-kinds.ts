@@ -1,5 +1,6 @@
 /** Examples for each row of the table in docs/values.md, with what each format makes of them. */
 import { createSecretKey } from 'node:crypto'
+import { EventEmitter } from 'node:events'
 import { Readable } from 'node:stream'
 import { isDeepStrictEqual, types } from 'node:util'
 import { runInNewContext } from 'node:vm'
@@ -38,6 +39,8 @@ class TokyoDate extends Date {
 
 /** Returns an instance of a class with these fields. */
 export const instanceOf = (fields: object): object => Object.assign(new (class Model {})(), fields)
+const errorOf = (fields: object): object => Object.assign(new Error(), fields)
+const emitterOf = (fields: object): object => Object.assign(Object.create(EventEmitter.prototype), fields)
 const thenable = (fields: object) => Object.assign(Object.fromEntries([['then', () => {}]]), fields)
 
 const kind = (name: string, make: () => unknown, result: unknown, others: object = {}): Kind => ({
@@ -125,7 +128,37 @@ export const kinds: readonly Kind[] = [
   kind('a subclass of EventTarget', () => Object.assign(new (class extends EventTarget {})(), { id: 1 }), { id: 1 }),
   kind('an instance without fields', () => instanceOf({}), {}),
   kind('a model with a WeakMap', () => instanceOf({ id: 1, seen: new WeakMap() }), { id: 1, seen: {} }, bothRefuse),
-  kind('a model with an error', () => instanceOf({ last: [new Error('down')] }), { last: [{}] }, bothRefuse),
+  kind('a model with an error', () => instanceOf({ last: [new Error('down')] }), refused),
+  kind('a model with a DOMException', () => instanceOf({ last: new DOMException('down') }), refused),
+  kind(
+    'a model with an error of another realm',
+    () => instanceOf({ last: runInNewContext('new Error("a")') }),
+    refused,
+  ),
+  kind(
+    'a model with an error without a message',
+    () => instanceOf({ last: errorOf({ code: 1 }) }),
+    { last: { code: 1 } },
+    bothRefuse,
+  ),
+  kind(
+    'a model with a message in a field',
+    () => instanceOf({ last: errorOf({ message: 'a' }) }),
+    { last: { message: 'a' } },
+    bothRefuse,
+  ),
+  kind(
+    'a model with a failed pool',
+    () => instanceOf({ pool: emitterOf({ last: [new Error('down')] }) }),
+    { pool: { last: [{}] } },
+    bothRefuse,
+  ),
+  kind(
+    'a model with a failed socket',
+    () => instanceOf({ db: { pipe: String, on: String, errored: new Error('down') } }),
+    { db: { errored: {} } },
+    bothRefuse,
+  ),
   kind('a model with a socket', () => instanceOf({ db: { port: 1, pipe: String, on: String } }), { db: { port: 1 } }),
   kind('a model with a promise', () => instanceOf({ posts: Promise.resolve([]) }), refused),
   kind('a model with a Date', () => instanceOf({ at }), { at }, { json: { at: isoText } }),

@@ -13,6 +13,8 @@
  *
  *       inside a model (see `OpaqueKind`)    'lenient'     'strict'
  *       container                            refused       refused
+ *       message                              refused       refused
+ *       message, in a stream or an emitter   its fields    refused
  *       error                                its fields    refused
  *       fieldless                            its fields    refused
  *       built-in, or a stream with fields    its fields    its fields
@@ -22,7 +24,7 @@ import { types } from 'node:util'
 import type { ValueWarner } from './members.ts'
 import { badValueOf, isAwaitable, lossOf, type MemberName, type OpaqueKind, opaqueKindOf, Refusal } from './refusals.ts'
 import { type StandardKind, standardKindOf } from './standard-types.ts'
-import { hasMember, isPlain, isStream, type Methods } from './streams.ts'
+import { hasMember, isPlain, isStream, isStreamOrEmitter, type Methods } from './streams.ts'
 import type { TypedArray } from './typed-arrays.ts'
 
 /** The steps that differ between the formats. Each of them can throw a `Refusal`. */
@@ -145,9 +147,11 @@ function convertInstance(value: object, name: MemberName, walk: Walk): unknown {
   return convertFields(value, name, walk, inModel(walk, name))
 }
 
-function isRefused(kind: OpaqueKind, { format, isInModel }: Walk): boolean {
+function isRefused(kind: OpaqueKind, { format, isInModel, holders }: Walk): boolean {
   if (!isInModel || kind === 'container') return true
-  return format.refusals === 'strict' && kind !== 'built-in'
+  if (format.refusals === 'strict') return kind !== 'built-in'
+  // The last error of a connection is not the model's data, and must not end its caching.
+  return kind === 'message' && !holders.slice(0, -1).some(isStreamOrEmitter)
 }
 
 /** Converts an object to its fields. An instance, whose methods have been checked, has an `inner` walk for them. */

@@ -41,18 +41,19 @@ export function isAwaitable(value: unknown): boolean {
  * The kinds of objects whose content is not in their fields.
  *
  *       container    a collection or a buffer without fields, such as Headers, a Blob or an iterator
- *       error        an Error
+ *       message      an Error with a message that is not among its fields
+ *       error        another Error
  *       fieldless    another built-in object without fields, such as a WeakMap
  *       built-in     a built-in object to which the application has added fields
  */
-export type OpaqueKind = 'container' | 'error' | 'fieldless' | 'built-in'
+export type OpaqueKind = 'container' | 'message' | 'error' | 'fieldless' | 'built-in'
 
 /** Returns an object's kind, or undefined if its fields are its content. `tag` is as in `[object WeakMap]`. */
 export function opaqueKindOf(value: object, tag: string): OpaqueKind | undefined {
   const isContainer = Symbol.iterator in value || 'arrayBuffer' in value || tag.endsWith('ArrayBuffer')
   if (isContainer && Object.keys(value).length === 0) return 'container'
-  if (tag === 'Object') return value instanceof Error ? 'error' : undefined
-  if (isError(value)) return 'error'
+  if (tag === 'Object' ? value instanceof Error : isError(value)) return hidesMessage(value) ? 'message' : 'error'
+  if (tag === 'Object') return undefined
   if (Object.keys(value).length === 0) return 'fieldless'
   // An EventTarget has no content beside its fields.
   const Kind: unknown = tag !== 'EventTarget' && Reflect.get(globalThis, tag)
@@ -79,6 +80,15 @@ export function kindNameOf(value: unknown): string {
   if (types.isDate(value)) return 'an invalid Date'
   const name = (value as object).constructor?.name || 'object'
   return `${/^[AEIO]/i.test(name) ? 'an' : 'a'} ${name}`
+}
+
+/** Returns whether an error has a message that is not a field. A getter is not called, and counts as such a message. */
+function hidesMessage(error: object): boolean {
+  for (let holder: object | null = error; holder !== null; holder = Object.getPrototypeOf(holder)) {
+    const message = Object.getOwnPropertyDescriptor(holder, 'message')
+    if (message !== undefined) return !(holder === error && message.enumerable) && Boolean(message.get ?? message.value)
+  }
+  return false
 }
 
 function isError(value: object): boolean {

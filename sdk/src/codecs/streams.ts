@@ -7,6 +7,7 @@ export interface Methods {
   readonly toJSON?: unknown
   readonly pipe?: unknown
   readonly on?: unknown
+  readonly emit?: unknown
   readonly [Symbol.asyncIterator]?: unknown
 }
 
@@ -19,6 +20,11 @@ export function isStream(value: object): boolean {
   if (!isNodeStream && !isAsyncIterable(value)) return false
   if (typeof (value as Methods).toJSON === 'function' || Array.isArray(value)) return false
   return isNodeStream || !(hasData(value) || isEmptyPage(value))
+}
+
+/** Returns whether an object is a stream or an EventEmitter of any library, as sockets, pools and clients are. */
+export function isStreamOrEmitter(value: Methods): boolean {
+  return ('emit' in value && typeof value.emit === 'function' && typeof value.on === 'function') || isStream(value)
 }
 
 /** Returns whether a value is a plain object from any realm, or an object without a prototype. */
