@@ -6,10 +6,10 @@
  *       a Map or Set whose keys would collide                 refused
  *       an object with `toJSON`                               that method's result
  *       an error, a stream, a promise or another built-in     refused
- *       an instance of another class                          its fields
+ *       an instance of another class                          its fields, with a warning if it has getters
  *
  * A model is an instance of a class below the top of the value. It may lead to a socket or hold a WeakMap beside its
- * data, so fewer objects are refused inside it, or in the result of its `toJSON`. That depends on a format's `refusals`:
+ * data, so fewer objects are refused inside it, or in the result of its `toJSON`. The format's `refusals` decide:
  *
  *       inside a model (see `OpaqueKind`)    'lenient'     'strict'
  *       container                            refused       refused
@@ -21,6 +21,7 @@
  */
 import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
+import { getterWarningOf } from './getters.ts'
 import type { ValueWarner } from './members.ts'
 import { badValueOf, isAwaitable, lossOf, type MemberName, type OpaqueKind, opaqueKindOf, Refusal } from './refusals.ts'
 import { type StandardKind, standardKindOf } from './standard-types.ts'
@@ -50,10 +51,12 @@ export interface Format {
 export interface Walk {
   readonly format: Format
   readonly events: ValueWarner | undefined
-  /** The warnings apply only if the value is not refused. */
-  readonly warnings: [message: string, kind: string][]
+  /** The first warning of each kind. They apply only if the value is not refused. */
+  readonly warnings: Map<string, string>
   /** The objects that contain the current member. */
   readonly holders: object[]
+  /** Whether an instance of a class contains the current member, and whether a model does. */
+  readonly isInInstance: boolean
   readonly isInModel: boolean
   /** The place of the current member in a warning: the nearest field. */
   field?: string | undefined
@@ -69,13 +72,14 @@ const partDepth = 256
  * but no cycle, and the copy is incomplete.
  */
 export function serializableOf(value: unknown, format: Format, events?: ValueWarner, checksOnly = false): unknown {
-  const walk: Walk = { format, events, warnings: [], holders: [], isInModel: false, parts: checksOnly ? [] : undefined }
+  const parts = checksOnly ? [] : undefined
+  const walk: Walk = { format, events, warnings: new Map(), holders: [], isInInstance: false, isInModel: false, parts }
   try {
     const data = convert(value, undefined, walk)
     for (const part of walk.parts ?? []) part()
     if (data === undefined) throw new TypeError('its `toJSON` returns no data')
     if (isObject(data) && isEmptied(value as object, data)) refuse(value as object, undefined, walk)
-    for (const [message, kind] of walk.warnings) events?.warn('RINGHOLD_LIKELY_MISTAKE', message, kind)
+    for (const [kind, message] of walk.warnings) events?.warn('RINGHOLD_LIKELY_MISTAKE', message, kind)
     return data
   } catch (cause) {
     throw badValueOf(cause, `the value cannot be serialized as ${format.name}`)
@@ -101,7 +105,7 @@ function convert(member: unknown, name: MemberName, walk: Walk, form = formOf(me
   holders.push(form)
   const { field } = walk
   if (typeof name === 'string') walk.field = name
-  const inner = form === member || isPlain(member as object) ? walk : inModel(walk, name)
+  const inner = form === member || isPlain(member as object) ? walk : inInstance(walk, name)
   let converted: unknown
   if (Array.isArray(form)) converted = convertItems(form, inner)
   else converted = isPlain(form) ? convertFields(form, name, inner) : convertInstance(form, name, inner)
@@ -144,7 +148,9 @@ function convertInstance(value: object, name: MemberName, walk: Walk): unknown {
   const opaque = opaqueKindOf(value, tag)
   if (opaque !== undefined && isRefused(opaque, walk)) refuse(value, name, walk)
   checkMethods(value, name, walk)
-  return convertFields(value, name, walk, inModel(walk, name))
+  const getters = walk.isInInstance ? undefined : getterWarningOf(value)
+  if (getters !== undefined) walk.warnings.set(getters, getters)
+  return convertFields(value, name, walk, inInstance(walk, name))
 }
 
 function isRefused(kind: OpaqueKind, { format, isInModel, holders }: Walk): boolean {
@@ -189,8 +195,9 @@ function checkMethods(value: object, name: MemberName, walk: Walk): void {
 }
 
 export function noteLoss({ warnings, field }: Walk, kind: string, subject: string, loss: string): void {
+  if (warnings.has(kind)) return
   const place = field === undefined ? 'a value' : `the field ${JSON.stringify(field.slice(0, 80))}`
-  warnings.push([`${subject} in ${place} ${loss}`, kind])
+  warnings.set(kind, `${subject} in ${place} ${loss}`)
 }
 
 function isEmpty(member: unknown): boolean {
@@ -232,8 +239,8 @@ function convertKeys(keys: Iterable<unknown>, name: MemberName, walk: Walk): unk
 }
 
 /** Returns the walk for the members of an instance that has this name. */
-function inModel(walk: Walk, name: MemberName): Walk {
-  return walk.isInModel || name === undefined ? walk : { ...walk, isInModel: true }
+function inInstance(walk: Walk, name: MemberName): Walk {
+  return walk.isInModel ? walk : { ...walk, isInInstance: true, isInModel: name !== undefined }
 }
 
 function unboxed(value: unknown): unknown {

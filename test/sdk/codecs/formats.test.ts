@@ -107,3 +107,33 @@ test('bytes of another realm are bytes, as a value, as a message and from a code
   const codec = { contentType: 'application/x-own', encode: () => bytes, decode: String }
   t.strictSame(encode({}, { codec }).value, Uint8Array.of(1, 2))
 })
+
+test('an outermost instance is warned of with its class and its getters, none of which is called', async (t) => {
+  class Step {
+    id = 1
+    get secret(): never {
+      throw new Error('called')
+    }
+  }
+  class Reply extends Step {
+    steps = [new Step()]
+    get text(): never {
+      throw new Error('called')
+    }
+    set setting(_: unknown) {}
+  }
+  const shadowed = () => Object.defineProperty(new (class extends Step {})(), 'secret', { value: 1, enumerable: true })
+  for (const codec of Object.values(codecs)) {
+    const warningsOf = (value: unknown) => {
+      const warnings: string[] = []
+      encode(value, { ...encodingOf(codec), events: { warn: (_code, message) => void warnings.push(message) } })
+      return warnings
+    }
+    for (const value of [new Reply(), { replies: [new Reply(), new Reply()] }])
+      t.match(warningsOf(value), [/class "Reply" .* getters.*: "text", "secret"\. Store a plain object/])
+    t.match(warningsOf([new Step(), new Reply()]), [/"Step"/, /"Reply"/])
+    const withJson = Object.assign(new Reply(), { toJSON: () => 'text' })
+    for (const value of [instanceOf({ reply: new Reply() }), [withJson], shadowed()])
+      t.strictSame(warningsOf(value), [])
+  }
+})
