@@ -92,43 +92,43 @@ interface ValidatedMethods<Value, Input> {
   /** Returns the cached value. If it is missing or invalid, one caller loads, validates and stores a new one. */
   getOrSet<Loaded extends Input | undefined = Input>(
     key: string,
-    load: (context: LoadContext) => Loaded | Promise<Loaded>,
+    load: (context: LoadContext) => Loaded | PromiseLike<Loaded>,
     options?: LoadOptions<NoInference<Loaded>>,
   ): Promise<LoadResult<Value, Loaded>>
   getOrSet<Loaded extends Input | null | undefined>(
     key: string,
-    load: (context: LoadContext) => Loaded | Promise<Loaded>,
+    load: (context: LoadContext) => Loaded | PromiseLike<Loaded>,
     options: LoadOptions<NoInference<Loaded>> & CachesMisses,
   ): Promise<LoadResult<Value | null, Loaded>>
   /** Loads, validates and stores a new value now, while other readers keep getting the old one. */
   refresh<Loaded extends Input | undefined = Input>(
     key: string,
-    load: (context: LoadContext) => Loaded | Promise<Loaded>,
+    load: (context: LoadContext) => Loaded | PromiseLike<Loaded>,
     options?: LoadOptions<NoInference<Loaded>>,
   ): Promise<LoadResult<Value, Loaded>>
   refresh<Loaded extends Input | null | undefined>(
     key: string,
-    load: (context: LoadContext) => Loaded | Promise<Loaded>,
+    load: (context: LoadContext) => Loaded | PromiseLike<Loaded>,
     options: LoadOptions<NoInference<Loaded>> & CachesMisses,
   ): Promise<LoadResult<Value | null, Loaded>>
   /** Works like `getOrSet` for many keys, and returns the values in the order of the keys. */
   getOrSetMany<Loaded extends Input | undefined = Input>(
     keys: Iterable<string>,
-    loadMissing: (keys: string[], context: LoadContext) => LoadedValues<Loaded> | Promise<LoadedValues<Loaded>>,
+    loadMissing: (keys: string[], context: LoadContext) => LoadedValues<Loaded> | PromiseLike<LoadedValues<Loaded>>,
     options?: LoadOptions<NoInference<Loaded>, [key: string]>,
   ): Promise<LoadResult<Value, Loaded>[]>
   getOrSetMany<Loaded extends Input | null | undefined>(
     keys: Iterable<string>,
-    loadMissing: (keys: string[], context: LoadContext) => LoadedValues<Loaded> | Promise<LoadedValues<Loaded>>,
+    loadMissing: (keys: string[], context: LoadContext) => LoadedValues<Loaded> | PromiseLike<LoadedValues<Loaded>>,
     options: LoadOptions<NoInference<Loaded>, [key: string]> & CachesMisses,
   ): Promise<LoadResult<Value | null, Loaded>[]>
   /** Returns a function that caches the results of `load` with `getOrSet`. */
   wrap<Args extends unknown[], Loaded extends Input | undefined = Input>(
-    load: (...args: Args) => Loaded | Promise<Loaded>,
+    load: (...args: Args) => Loaded | PromiseLike<Loaded>,
     options: WrapOptions<Args, NoInference<Loaded>>,
   ): (...args: Args) => Promise<LoadResult<Value, Loaded>>
   wrap<Args extends unknown[], Loaded extends Input | null | undefined>(
-    load: (...args: Args) => Loaded | Promise<Loaded>,
+    load: (...args: Args) => Loaded | PromiseLike<Loaded>,
     options: WrapOptions<Args, NoInference<Loaded>> & CachesMisses,
   ): (...args: Args) => Promise<LoadResult<Value | null, Loaded>>
 }

@@ -26,7 +26,7 @@ export const refreshTriesMax = 3
 export async function refresh<T>(
   context: LoadingCache,
   key: string,
-  loader: (context: LoadContext) => T | Promise<T>,
+  loader: (context: LoadContext) => T | PromiseLike<T>,
   options: LoadOptions<T>,
 ): Promise<T> {
   if (typeof loader !== 'function') throw badOption('`refresh` requires a function that loads the value')
