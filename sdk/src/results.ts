@@ -283,13 +283,17 @@ export class RingholdPartialError extends RingholdError {
 export type CountingDecoders = ReturnType<typeof countingDecoders>
 
 /** Returns the decoders of a cache's reading methods. The SDK's own reads, as for a lock, are not counted. */
-export function countingDecoders(reads: Reads, { value, entry, lookup, changedValue }: ValueDecoders) {
+export function countingDecoders(
+  reads: Reads,
+  { value, entry, lookup, changedValue }: ValueDecoders,
+  isValidated: boolean,
+) {
   return {
-    value: reads.counting(value),
-    entry: reads.counting(entry),
-    changedValue: reads.counting(changedValue),
+    value: reads.counting(value, { isValidated }),
+    entry: reads.counting(entry, { isValidated }),
+    changedValue: reads.counting(changedValue, { isValidated }),
     bytes: reads.counting(bytesDecoder),
-    lookup: reads.counting(lookup, ({ found }) => (found ? 'hit' : 'miss')),
-    presence: reads.counting(presenceDecoder, (isPresent) => (isPresent ? 'hit' : 'miss')),
+    lookup: reads.counting(lookup, { outcomeOf: ({ found }) => (found ? 'hit' : 'miss'), isValidated }),
+    presence: reads.counting(presenceDecoder, { outcomeOf: (isPresent) => (isPresent ? 'hit' : 'miss') }),
   }
 }

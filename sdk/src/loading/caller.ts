@@ -209,7 +209,7 @@ export class Caller {
   #countReads(waits: readonly LoadWait[]): void {
     let misses = 0
     for (const { requested } of waits) if (requested.found !== 'unreachable') misses++
-    this.#request.context.engine.reads.noteLoading(this.#values.size, misses)
+    this.#request.context.engine.reads.add(this.#values.size, misses)
   }
 
   /** Returns another call's load of the key, unless this call should not wait for it. */

@@ -4,18 +4,17 @@ import type { Command } from '../protocol/index.ts'
 import type { ResultDecoder } from '../result-decoder.ts'
 import { type ReadOutcome, traceRead } from './channels.ts'
 
+interface Counting<R> {
+  readonly outcomeOf?: (result: R) => ReadOutcome
+  readonly isValidated?: boolean
+}
+
 export class Reads {
   hits = 0
   misses = 0
 
-  note(command: object, outcome: ReadOutcome): void {
-    if (outcome === 'miss') this.misses++
-    else this.hits++
-    traceRead(command, outcome)
-  }
-
-  /** Counts the keys of a loading call. Its reads do not count, because it can read a key repeatedly. */
-  noteLoading(hits: number, misses: number): void {
+  /** Counts keys apart from their reads, because a load can read a key repeatedly, and a schema can reject a hit. */
+  add(hits: number, misses: number): void {
     this.hits += hits
     this.misses += misses
   }
@@ -25,15 +24,21 @@ export class Reads {
     this.hits++
   }
 
-  /** Wraps a decoder so that it notes each result. By default, every result but undefined is a hit. */
+  /**
+   * Wraps a decoder so that it notes each result. By default, every result but undefined is a hit. With `isValidated`,
+   * a hit is only traced, and the validator counts it.
+   */
   counting<C extends Command, R>(
     { read, whenUnreachable }: ResultDecoder<C, R>,
-    outcomeOf: (result: R) => ReadOutcome = hitUnlessUndefined,
+    { outcomeOf = hitUnlessUndefined, isValidated = false }: Counting<R> = {},
   ): ResultDecoder<C, R> {
     return {
       read: (outcome, command) => {
         const result = read(outcome, command)
-        this.note(command, outcomeOf(result))
+        const found = outcomeOf(result)
+        if (found === 'miss') this.misses++
+        else if (!isValidated) this.hits++
+        traceRead(command, found)
         return result
       },
       whenUnreachable,

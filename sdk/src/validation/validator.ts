@@ -72,7 +72,7 @@ export class Validator {
   value<T>(key: string, read: Promise<T | undefined>, call: CallOptions, command = 'get'): Promise<T | undefined> {
     return this.#engine.calls.wholeCalls.run(async () => {
       try {
-        return (await this.outputsOf([key], [await read], call))[0] as T | undefined
+        return (await this.#countedOutputsOf([key], [await read], call))[0] as T | undefined
       } catch (error) {
         throw errorOfCall(error, { command, cache: this.#cache, key, options: call })
       }
@@ -98,9 +98,9 @@ export class Validator {
     return this.#engine.calls.wholeCalls.run(async () => {
       const values = await read.catch(async (error) => {
         if (!(error instanceof RingholdPartialError)) throw error
-        throw new RingholdPartialError(error.failures, await this.outputsOf(keys, error.values, call))
+        throw new RingholdPartialError(error.failures, await this.#countedOutputsOf(keys, error.values, call))
       })
-      return (await this.outputsOf(keys, values, call)) as T[]
+      return (await this.#countedOutputsOf(keys, values, call)) as T[]
     })
   }
 
@@ -130,6 +130,14 @@ export class Validator {
     return outputOf((await this.#all([this.#judge(key, () => value, 'write')], call))[0] as Verdict)
   }
 
+  /** Works like `outputsOf`, and counts each value that was read as a hit, or as a miss if it has no output. */
+  async #countedOutputsOf(keys: readonly string[], values: readonly unknown[], call: CallOptions): Promise<unknown[]> {
+    const outputs = await this.outputsOf(keys, values, call)
+    const [found, hits] = [countDefined(values), countDefined(outputs)]
+    this.#engine.reads.add(hits, found - hits)
+    return outputs
+  }
+
   /** Runs the schema on one value. A schema that throws, as a transformation of an old shape may, has rejected it. */
   #judge(key: string, decode: () => unknown, use: keyof typeof advice): Verdict | Promise<Verdict> {
     const rejected = (reason: string, cause: unknown): Verdict => {
@@ -155,6 +163,10 @@ export class Validator {
     const detail = `the cache's schema did not finish validating within ${timeoutMs} ms`
     return untilDeadline(this.#engine, Promise.all(verdicts), { timeoutMs, signal, detail, executed: 'unknown' })
   }
+}
+
+function countDefined(values: readonly unknown[]): number {
+  return values.reduce<number>((count, value) => count + Number(value !== undefined), 0)
 }
 
 function outputOf(verdict: Verdict): unknown {
