@@ -7,7 +7,7 @@
 import type { CallSettings } from '../call-options.ts'
 import { isFromApplication } from '../protocol/application-errors.ts'
 import { type Command, type ErrorFacts, RingholdError } from '../protocol/index.ts'
-import { commandNameOf } from '../tracing/channels.ts'
+import { type CommandTrace, commandNameOf, isTraced, traceRefusal } from '../tracing/channels.ts'
 
 export interface FailedCall {
   readonly command: string
@@ -17,6 +17,17 @@ export interface FailedCall {
   /** The call's options, for their `signal`. */
   readonly options?: { readonly signal?: AbortSignal | undefined } | undefined
 }
+
+/** A failed call of a cache or a handle. */
+export interface RejectedCall extends FailedCall {
+  readonly command: CommandTrace['command']
+  readonly cache: string
+  /** All keys of a multi-key call, as the application gave them. */
+  readonly keys?: readonly unknown[] | undefined
+}
+
+/** A trace has only this much of a key that the client may have refused for its length. */
+const tracedKeyChars = 512
 
 /**
  * Matches a key up to its first colon within 16 characters, unless that is the whole key, which may be a credential.
@@ -39,6 +50,18 @@ export function errorOfCall(error: unknown, call: FailedCall): unknown {
   // The place of a bug matters more than that of its copy.
   if (error.code === 'RINGHOLD_INTERNAL' && error.stack !== undefined) copy.stack = error.stack
   return copy
+}
+
+/** Works like `errorOfCall`, and gives the call a failed trace unless one of its commands has had the error. */
+export function rejectionOf(error: unknown, call: RejectedCall): unknown {
+  const named = errorOfCall(error, call)
+  if (!isTraced() || !(error instanceof RingholdError) || isFromApplication(error)) return named
+  // The trace of a multi-key call has the code of its failed keys.
+  if (error.code === 'RINGHOLD_PARTIAL') return named
+  const { command, cache, key, keys: given = [key] } = call
+  const keys = given.flatMap((each) => (typeof each === 'string' ? each.slice(0, tracedKeyChars) : []))
+  traceRefusal({ command, cache, keys }, named as RingholdError, error)
+  return named
 }
 
 /** Works like `errorOfCall` for a command. The error of a step is left to the call that it is part of. */

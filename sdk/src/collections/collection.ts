@@ -1,6 +1,7 @@
 /** What the handles of hashes, sets and sorted sets share: their key, their options and the results of their writes. */
 
 import type { CacheContext } from '../cache-context.ts'
+import { rejectionOf } from '../call/failed-calls.ts'
 import { type CallOptions, type CallSettings, checkNames, givenSettings, noOptions } from '../call-options.ts'
 import { listOf, minCopiesOf, storedKeyOf } from '../commands.ts'
 import { badOption } from '../protocol/bad-option.ts'
@@ -101,6 +102,15 @@ export class Collection<Defaults extends CollectionOptions = CollectionOptions> 
     if (options === noOptions) return this
     checkNames(options, names, 'this call')
     return { context: this.context, key: this.key, settings: givenSettings(options, this.settings) }
+  }
+
+  /** Runs the code that checks a call's arguments and sends it. If that throws, the call gets a failed trace. */
+  send<Result>(command: OperationType, start: () => Promise<Result>): Promise<Result> {
+    try {
+      return start()
+    } catch (error) {
+      throw rejectionOf(error, { command, cache: this.context.target.cache, key: this.key })
+    }
   }
 
   change<Result>(

@@ -53,35 +53,39 @@ export class Hash<Fields = Record<string, string>, Input = Fields, Counter = Num
     field: Field,
     options: CallOptions = noOptions,
   ): Promise<Fields[Field] | undefined> {
-    const type = this.#typeOf(field)
-    const convert = (stored: string | Uint8Array | undefined) =>
-      stored === undefined ? undefined : (this.#decode(type, field, stored) as Fields[Field] | undefined)
-    return await sendRead(
-      this.#collection.call(options),
-      { type: 'hash.get', name: field },
-      readerOf(type, convert),
-      undefined,
-    )
+    return await this.#collection.send('hash.get', () => {
+      const type = this.#typeOf(field)
+      const convert = (stored: string | Uint8Array | undefined) =>
+        stored === undefined ? undefined : (this.#decode(type, field, stored) as Fields[Field] | undefined)
+      return sendRead(
+        this.#collection.call(options),
+        { type: 'hash.get', name: field },
+        readerOf(type, convert),
+        undefined,
+      )
+    })
   }
 
   /** Returns all fields as an object. If the handle declares its fields by name, it leaves out any others. */
   async getAll(options: CallOptions = noOptions): Promise<Stored<Fields>> {
-    const convert = (fields: ReadonlyMap<string, string | Uint8Array>) => {
-      const decoded: [string, unknown][] = []
-      for (const [field, stored] of fields) {
-        const type = typeOfField(this.#types, field)
-        const value = type && this.#decode(type, field, stored)
-        if (value !== undefined) decoded.push([field, value])
+    return await this.#collection.send('hash.getAll', () => {
+      const convert = (fields: ReadonlyMap<string, string | Uint8Array>) => {
+        const decoded: [string, unknown][] = []
+        for (const [field, stored] of fields) {
+          const type = typeOfField(this.#types, field)
+          const value = type && this.#decode(type, field, stored)
+          if (value !== undefined) decoded.push([field, value])
+        }
+        // This makes even a field named `__proto__` an own property.
+        return Object.fromEntries(decoded)
       }
-      // This makes even a field named `__proto__` an own property.
-      return Object.fromEntries(decoded)
-    }
-    return (await sendRead(
-      this.#collection.call(options),
-      { type: 'hash.getAll' },
-      readerOf(this.#types, convert),
-      {},
-    )) as Stored<Fields>
+      return sendRead(
+        this.#collection.call(options),
+        { type: 'hash.getAll' },
+        readerOf(this.#types, convert),
+        {},
+      ) as Promise<Stored<Fields>>
+    })
   }
 
   /** Sets the given fields and keeps the others. It skips undefined values. `added` counts the new fields. */
@@ -89,11 +93,13 @@ export class Hash<Fields = Record<string, string>, Input = Fields, Counter = Num
     fields: { readonly [Field in keyof Input]?: Input[Field] | undefined },
     options: ChangeOptions = noOptions,
   ): Promise<ChangeResult<{ readonly added: number }>> {
-    const given = pairsOf(fields, 'the fields').filter(([, value]) => value !== undefined)
-    const names = given.map(([field]) => field)
-    const { target } = this.#collection.context
-    const values = given.map(([field, value]) => encodeField(this.#typeOf(field), field, value, target))
-    return await this.#collection.change('hash.set', { names, values }, options)
+    return await this.#collection.send('hash.set', () => {
+      const given = pairsOf(fields, 'the fields').filter(([, value]) => value !== undefined)
+      const names = given.map(([field]) => field)
+      const { target } = this.#collection.context
+      const values = given.map(([field, value]) => encodeField(this.#typeOf(field), field, value, target))
+      return this.#collection.change('hash.set', { names, values }, options)
+    })
   }
 
   /**
@@ -106,10 +112,12 @@ export class Hash<Fields = Record<string, string>, Input = Fields, Counter = Num
     by = 1,
     options: ChangeOptions = noOptions,
   ): Promise<ChangeResult<{ readonly value: number }>> {
-    // The coordinator cannot apply a schema, so the sum could make the field invalid.
-    if (typeof this.#typeOf(field) !== 'string')
-      throw badOption(`the field ${quoted(String(field))} has a schema; give it the type 'number' to increment it`)
-    return await this.#collection.change('hash.increment', { name: field, by }, options)
+    return await this.#collection.send('hash.increment', () => {
+      // The coordinator cannot apply a schema, so the sum could make the field invalid.
+      if (typeof this.#typeOf(field) !== 'string')
+        throw badOption(`the field ${quoted(String(field))} has a schema; give it the type 'number' to increment it`)
+      return this.#collection.change('hash.increment', { name: field, by }, options)
+    })
   }
 
   /** Removes one field or several, and deletes the key with the last one. `removed` counts those that existed. */
@@ -117,7 +125,9 @@ export class Hash<Fields = Record<string, string>, Input = Fields, Counter = Num
     fields: NameIn<Fields> | (Iterable<NameIn<Fields>> & object),
     options: ChangeOptions = noOptions,
   ): Promise<ChangeResult<{ readonly removed: number }>> {
-    return await this.#collection.change('hash.remove', { names: namesOf(fields, 'the fields') }, options)
+    return await this.#collection.send('hash.remove', () =>
+      this.#collection.change('hash.remove', { names: namesOf(fields, 'the fields') }, options),
+    )
   }
 
   #typeOf(field: string): FieldType {

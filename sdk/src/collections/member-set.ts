@@ -26,17 +26,23 @@ export class MemberSet {
 
   /** Returns whether the set has a member. */
   async has(member: string, options: CallOptions = noOptions): Promise<boolean> {
-    return await sendRead(this.#collection.call(options), { type: 'memberSet.has', name: member }, unchanged, false)
+    return await this.#collection.send('memberSet.has', () =>
+      sendRead(this.#collection.call(options), { type: 'memberSet.has', name: member }, unchanged, false),
+    )
   }
 
   /** Returns all members, in the order of their bytes. */
   async getAll(options: CallOptions = noOptions): Promise<Set<string>> {
-    return await sendRead(this.#collection.call(options), { type: 'memberSet.getAll' }, unchanged, new Set<string>())
+    return await this.#collection.send('memberSet.getAll', () =>
+      sendRead(this.#collection.call(options), { type: 'memberSet.getAll' }, unchanged, new Set<string>()),
+    )
   }
 
   /** Returns the number of members. */
   async count(options: CallOptions = noOptions): Promise<number> {
-    return await sendRead(this.#collection.call(options), { type: 'memberSet.count' }, unchanged, 0)
+    return await this.#collection.send('memberSet.count', () =>
+      sendRead(this.#collection.call(options), { type: 'memberSet.count' }, unchanged, 0),
+    )
   }
 
   /** Adds one member or several. `added` counts the new ones. */
@@ -44,7 +50,9 @@ export class MemberSet {
     members: string | Iterable<string>,
     options: ChangeOptions = noOptions,
   ): Promise<ChangeResult<{ readonly added: number }>> {
-    return await this.#collection.change('memberSet.add', { names: namesOf(members, 'the members') }, options)
+    return await this.#collection.send('memberSet.add', () =>
+      this.#collection.change('memberSet.add', { names: namesOf(members, 'the members') }, options),
+    )
   }
 
   /** Removes one member or several, and deletes the key with the last one. `removed` counts those that existed. */
@@ -52,6 +60,8 @@ export class MemberSet {
     members: string | Iterable<string>,
     options: ChangeOptions = noOptions,
   ): Promise<ChangeResult<{ readonly removed: number }>> {
-    return await this.#collection.change('memberSet.remove', { names: namesOf(members, 'the members') }, options)
+    return await this.#collection.send('memberSet.remove', () =>
+      this.#collection.change('memberSet.remove', { names: namesOf(members, 'the members') }, options),
+    )
   }
 }

@@ -76,24 +76,30 @@ export class SortedSet {
 
   /** Returns a member with its score and rank, or undefined if it is missing. */
   async get(member: string, options: RankOptions = noOptions): Promise<RankedMember | undefined> {
-    const call = this.#collection.call(options, rankNames)
-    const { descending = this.#collection.defaults.descending } = options
-    const operation = { type: 'sortedSet.get', name: member, descending } as const
-    return await sendRead(call, operation, (found) => found && { member, ...found }, undefined)
+    return await this.#collection.send('sortedSet.get', () => {
+      const call = this.#collection.call(options, rankNames)
+      const { descending = this.#collection.defaults.descending } = options
+      const operation = { type: 'sortedSet.get', name: member, descending } as const
+      return sendRead(call, operation, (found) => found && { member, ...found }, undefined)
+    })
   }
 
   /** Returns members in the order of their ranks, which count in the whole sorted set whatever the range is. */
   async range(options: RangeOptions = noOptions): Promise<RankedMember[]> {
-    const call = this.#collection.call(options, rangeNames)
-    const { min, max, offset, limit, descending = this.#collection.defaults.descending } = options
-    const operation = { type: 'sortedSet.range', min, max, offset, limit, descending } as const
-    return await sendRead(call, operation, unchanged, [] as RankedMember[])
+    return await this.#collection.send('sortedSet.range', () => {
+      const call = this.#collection.call(options, rangeNames)
+      const { min, max, offset, limit, descending = this.#collection.defaults.descending } = options
+      const operation = { type: 'sortedSet.range', min, max, offset, limit, descending } as const
+      return sendRead(call, operation, unchanged, [] as RankedMember[])
+    })
   }
 
   /** Returns the number of members, or of those in a range of scores. */
   async count(options: ScoreRangeOptions = noOptions): Promise<number> {
-    const call = this.#collection.call(options, countNames)
-    return await sendRead(call, { type: 'sortedSet.count', min: options.min, max: options.max }, unchanged, 0)
+    return await this.#collection.send('sortedSet.count', () => {
+      const call = this.#collection.call(options, countNames)
+      return sendRead(call, { type: 'sortedSet.count', min: options.min, max: options.max }, unchanged, 0)
+    })
   }
 
   /** Sets scores, given as `{ ada: 5 }` or as pairs such as a Map. `added` counts the new members before trimming. */
@@ -101,9 +107,11 @@ export class SortedSet {
     scores: { readonly [member: string]: number } | Iterable<readonly [member: string, score: number]>,
     options: ScoreOptions = noOptions,
   ): Promise<ChangeResult<{ readonly added: number }>> {
-    const pairs = pairsOf<number>(scores, 'the scores')
-    const elements = { names: pairs.map(([member]) => member), scores: pairs.map(([, score]) => score) }
-    return await this.#collection.change('sortedSet.set', elements, options, scoreNames)
+    return await this.#collection.send('sortedSet.set', () => {
+      const pairs = pairsOf<number>(scores, 'the scores')
+      const elements = { names: pairs.map(([member]) => member), scores: pairs.map(([, score]) => score) }
+      return this.#collection.change('sortedSet.set', elements, options, scoreNames)
+    })
   }
 
   /** Adds to a member's score, which starts at 0, and returns the new score as `value`. */
@@ -112,7 +120,9 @@ export class SortedSet {
     by = 1,
     options: TrimOptions = noOptions,
   ): Promise<ChangeResult<{ readonly value: number }>> {
-    return await this.#collection.change('sortedSet.increment', { name: member, by }, options, trimNames)
+    return await this.#collection.send('sortedSet.increment', () =>
+      this.#collection.change('sortedSet.increment', { name: member, by }, options, trimNames),
+    )
   }
 
   /** Removes one member or several, and deletes the key with the last one. `removed` counts those that existed. */
@@ -120,6 +130,8 @@ export class SortedSet {
     members: string | Iterable<string>,
     options: ChangeOptions = noOptions,
   ): Promise<ChangeResult<{ readonly removed: number }>> {
-    return await this.#collection.change('sortedSet.remove', { names: namesOf(members, 'the members') }, options)
+    return await this.#collection.send('sortedSet.remove', () =>
+      this.#collection.change('sortedSet.remove', { names: namesOf(members, 'the members') }, options),
+    )
   }
 }

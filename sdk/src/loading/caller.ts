@@ -12,7 +12,7 @@ import { type AsyncContext, captureContext } from '../time/async-context.ts'
 import type { Runtime, Timer } from '../time/timers.ts'
 import type { Validator, Verdict } from '../validation/validator.ts'
 import { cachedValueOf, isWithin, leave, type RequestedKey, readAll, shared } from './key-reads.ts'
-import { isNull, knownTagsOf, type LoadRequest, type MissingKey } from './load.ts'
+import { isNull, knownTagsOf, type LoadRequest, type MissingKey, traceUnstored } from './load.ts'
 import { LoadedStreams } from './loaded-streams.ts'
 import { ReloadWait } from './reload-wait.ts'
 import type { Flight, LoadFailure, LoadResult } from './singleflight.ts'
@@ -86,6 +86,7 @@ export class Caller {
   /** Ends the call, which returns `values`. `valuesOf` does so itself, but the user of `reload` must call it. */
   end(values: Iterable<unknown>): void {
     this.#hasEnded = true
+    this.#asyncContext = undefined
     this.#streams.end(values)
   }
 
@@ -169,7 +170,7 @@ export class Caller {
       const joined = isStreamed ? undefined : this.#flightToJoin(requested)
       const flight = joined ?? loads.begin(reader, knownTagsOf(settings))
       if (joined === undefined) {
-        if (found === 'locked') context.engine.events.report(lockedError(key), true)
+        if (found === 'locked') this.#reportLocked(requested)
         const readLease = found === undefined ? loads.takeLease(reader) : undefined
         const isWritable = typeof found !== 'string' && !isStreamed
         missing.push({ key, command, flight, isWritable, version, canServeStale, readLease })
@@ -188,6 +189,12 @@ export class Caller {
     if (missing.length > 0)
       void loadAll(this.#request, missing, mayReturnFirst ? this.#newReloadWait(missing) : undefined)
     return waits
+  }
+
+  #reportLocked(requested: RequestedKey): void {
+    const error = lockedError(requested.key)
+    this.#request.context.engine.events.report(error, true)
+    traceUnstored([requested], error)
   }
 
   #newReloadWait(keys: readonly MissingKey[]): ReloadWait {

@@ -10,9 +10,9 @@
  * The loader runs for the granted keys without waiting for the held ones, so overlapping batches cannot deadlock. It is
  * called again only for keys that another client held and then did not store.
  *
- * A call's loader starts before that call ends, or never, because the application may then change the variables that the
- * loader reads. If the call has ended, the load passes to a call that waits for it, with that call's loader and options.
- * Without such a call, the load is abandoned, and its lease goes to the first client that waits for it.
+ * A call's loader starts before that call ends, or never, because the application may then change the variables that
+ * the loader reads. If the call has ended, the load passes to a call that waits for it, with that call's loader and
+ * options. Without such a call, the load is abandoned, and its lease goes to the first client that waits for it.
  */
 
 import { jobInFlightMax } from '../call/bursts/backlog.ts'
@@ -22,13 +22,13 @@ import { untilDeadline } from '../time/aborts.ts'
 import type { AsyncContext } from '../time/async-context.ts'
 import { Lease, sendLeases, waitMs } from './lease.ts'
 import {
+  keysTextOf,
   knownTagsOf,
   type Load,
   type LoadRequest,
   loadMsOf,
   loadTogether,
   type MissingKey,
-  namesOf,
   Renewals,
 } from './load.ts'
 import type { ReloadWait } from './reload-wait.ts'
@@ -217,7 +217,7 @@ function giveUp({ context, settings }: LoadRequest, loads: readonly Load[]): voi
   if (stuck.length === 0) return
   engine.events.fail(
     new RingholdError('RINGHOLD_LOAD_NOT_STORED', {
-      detail: `${giveUpsMax} reloads of ${namesOf(stuck)} in a row were given up, because their calls had ended before the lease arrived`,
+      detail: `${giveUpsMax} reloads of ${keysTextOf(stuck)} in a row were given up, because their calls had ended before the lease arrived`,
       advice: "The stale value stays. Find out why the key's node is slow, or replace the value with `refresh`.",
     }),
   )

@@ -11,7 +11,7 @@
  *       ringhold:gap           a subscription reports a gap                                  { channel } or { pattern }
  */
 import { channel, tracingChannel } from 'node:diagnostics_channel'
-import { type Command, type ErrorCode, type OperationType, type RingholdError, typedOf } from '../protocol/index.ts'
+import { type Command, type ErrorCode, type OperationType, RingholdError, typedOf } from '../protocol/index.ts'
 import { parseTraceparent } from '../protocol/traceparent.ts'
 
 /** The cache and key that a diagnostics message refers to. */
@@ -46,12 +46,15 @@ export interface PublishTrace extends TraceEnd {
   readonly result?: number
 }
 
+/** A call with several steps. It has a trace of its own only if it fails outside its commands. */
+type CompoundCall = 'getOrSet' | 'getOrSetMany' | 'refresh' | 'markStale' | 'update' | 'withLock'
+
 /**
  * The message that describes a call on the `ringhold:command` channel. The tracing channel adds `error` if the call
  * fails.
  */
 export interface CommandTrace extends TraceEnd {
-  readonly command: Command['type'] | OperationType | 'keys' | 'count' | 'clear' | 'invalidateTag'
+  readonly command: Command['type'] | OperationType | 'keys' | 'count' | 'clear' | 'invalidateTag' | CompoundCall
   readonly cache: string
   /** The call's key, or all keys of a multi-key call. It is empty for a call on a whole cache. */
   readonly keys: readonly string[]
@@ -107,6 +110,7 @@ export function traceRead(command: object, outcome: ReadOutcome): void {
 export function traceFailure(command: object, error: RingholdError, hasFailedOpen: boolean): void {
   const trace = traces?.get(command)
   if (trace === undefined) return
+  tracedErrors.add(error)
   if (hasFailedOpen) traceFailedOpen(trace, error)
   else trace.code = error.code
 }
@@ -120,6 +124,19 @@ export function traceFailedOpen(trace: CommandTrace | PublishTrace, { code }: Ri
 export function traceNearHits(cache: string, keys: readonly string[]): void {
   const trace: CommandTrace = { command: 'get', cache, keys, outcome: 'near-hit', hits: keys.length, misses: 0 }
   if (keys.length > 0) void commands.tracePromise(async () => {}, trace)
+}
+
+/** The errors that a trace has shown. */
+const tracedErrors = new WeakSet<object>()
+
+/**
+ * Publishes a failure that no command has had, such as the refusal of a value, as a call that rejects at once. It does
+ * nothing if a trace has shown the error, or the `original` of which it is a copy.
+ */
+export function traceRefusal(trace: CommandTrace, error: RingholdError, original = error): void {
+  if (!isTraced()) return
+  if (!tracedErrors.has(original)) commands.tracePromise(() => Promise.reject(error), trace).catch(() => {})
+  tracedErrors.add(error)
 }
 
 const commands = tracingChannel('ringhold:command')
@@ -221,7 +238,12 @@ async function published<R>(trace: CommandTrace, run: (traceparent: string | und
   // Pass the result through a variable. `tracePromise` would publish a returned result to subscribers, and trace
   // messages must not contain cached values.
   await commands.tracePromise(async () => {
-    result = await run(parseTraceparent(trace.traceparent))
+    try {
+      result = await run(parseTraceparent(trace.traceparent))
+    } catch (error) {
+      if (error instanceof RingholdError) tracedErrors.add(error)
+      throw error
+    }
   }, trace)
   return result as R
 }

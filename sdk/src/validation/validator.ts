@@ -9,7 +9,7 @@
  * in the form in which it would be read, so a value that the codec does not preserve fails at once, instead of being a
  * miss forever.
  */
-import { errorOfCall } from '../call/failed-calls.ts'
+import { type RejectedCall, rejectionOf } from '../call/failed-calls.ts'
 import type { CallOptions } from '../call-options.ts'
 import { type Codec, copyOfEncoded, type Encoded } from '../codecs/codec.ts'
 import type { FeatureEngine } from '../engine.ts'
@@ -69,12 +69,17 @@ export class Validator {
   }
 
   /** Validates the result of a read. `close` waits for the read and the validation as one call. */
-  value<T>(key: string, read: Promise<T | undefined>, call: CallOptions, command = 'get'): Promise<T | undefined> {
+  value<T>(
+    key: string,
+    read: Promise<T | undefined>,
+    call: CallOptions,
+    command: RejectedCall['command'] = 'get',
+  ): Promise<T | undefined> {
     return this.#engine.calls.wholeCalls.run(async () => {
       try {
         return (await this.#countedOutputsOf([key], [await read], call))[0] as T | undefined
       } catch (error) {
-        throw errorOfCall(error, { command, cache: this.#cache, key, options: call })
+        throw rejectionOf(error, { command, cache: this.#cache, key, options: call })
       }
     })
   }

@@ -29,11 +29,15 @@ test('subscribers receive each call with its keys and error, but never a value',
     { command: 'set', cache: 'users', keys: ['ada'] },
     { command: 'get', cache: 'users', keys: ['ada'] },
     { command: 'get', cache: 'users', keys: ['ada', 'other'] },
+    { command: 'set', cache: 'users', keys: ['ada'] },
     { command: 'increment', cache: 'users', keys: ['ada'] },
   ]
   t.match(starts, calls)
   t.match(ends, calls)
-  t.match(errors, [{ command: 'increment', error: Error }])
+  t.match(errors, [
+    { command: 'set', error: Error },
+    { command: 'increment', error: Error },
+  ])
   t.notMatch(JSON.stringify([starts, ends]), /secret/)
 })
 
