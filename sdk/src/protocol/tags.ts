@@ -17,6 +17,7 @@ export const tagHashSeed = 0x7a65
 
 /** Size of each tag's length prefix, in bytes. */
 const lengthBytes = 2
+const coarserTag = 'Use one coarser tag in their place, such as one for the table instead of one for each row.'
 const encoder = new TextEncoder()
 /** `ignoreBOM` keeps a leading U+FEFF, which is a part of the tag. */
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
@@ -29,7 +30,8 @@ export function packTags(tags: unknown): Uint8Array | undefined {
   if (!Array.isArray(tags)) throw badTags('must be an array of strings')
   if (tags.length === 0) return undefined
   const encoded = [...new Set(tags)].map(encodeTag)
-  if (encoded.length > tagsMax) throw badTags(`are limited to ${tagsMax} per entry, but ${encoded.length} were given`)
+  if (encoded.length > tagsMax)
+    throw badTags(`are limited to ${tagsMax} per entry, but ${encoded.length} were given`, coarserTag)
   const packed = new Uint8Array(encoded.reduce((bytes, tag) => bytes + lengthBytes + tag.length, 0))
   let at = 0
   for (const tag of encoded) {
@@ -61,7 +63,7 @@ export function tagsIn(packed: Uint8Array): Uint8Array[] {
     const tag = packed.subarray(from, at)
     if (at > packed.length || tag.length === 0 || tag.length > tagBytesMax || !isUtf8(tag))
       throw badTags('are not encoded correctly')
-    if (tags.push(tag) > tagsMax) throw badTags(`are limited to ${tagsMax} per entry`)
+    if (tags.push(tag) > tagsMax) throw badTags(`are limited to ${tagsMax} per entry`, coarserTag)
   }
   return tags
 }
@@ -82,6 +84,6 @@ export function writeTags(writer: FrameWriter, packed: Uint8Array): void {
   writer.raw(packed)
 }
 
-function badTags(what: string): RingholdError {
-  return new RingholdError('RINGHOLD_BAD_OPTION', { detail: `tags ${what}` })
+function badTags(what: string, advice?: string): RingholdError {
+  return new RingholdError('RINGHOLD_BAD_OPTION', { detail: `tags ${what}`, advice })
 }
