@@ -1,14 +1,15 @@
-/** Runs the manual's recipes for GraphQL subscriptions and database transactions with the real libraries. */
+/** Runs the manual's recipes for GraphQL, database transactions and model replies with the real libraries. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import ts from 'typescript'
 import t, { test } from '#tap'
 import { root } from '../lockfiles/projects.ts'
 import { FreshFolder } from './fresh-folder.ts'
+import { copyRecipe } from './printed-files.ts'
 
 const folder = await FreshFolder.with(t, 'recipes')
 
-/** Writes a recipe of examples/recipes as a module, which gets its `client` and `pool` from `globalThis`. */
+/** Writes a recipe of examples/recipes as a module, which gets what it only declares from `globalThis`. */
 function extract(recipe: string, file: string): void {
   const code = readFileSync(join(root, 'examples/recipes', recipe), 'utf8')
   const compilerOptions = { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ES2022 }
@@ -33,4 +34,32 @@ test('the recipe for transactions never leaves an old or uncommitted price in th
     slowLoader: [30, 40],
     fullPool: [50, 50],
   })
+})
+
+test('the recipe for model replies compiles, and one visitor cannot cancel the reply of the others', async (t) => {
+  copyRecipe('model-replies.ts', folder.path)
+  const program = ts.createProgram([join(folder.path, 'model-replies.ts')], {
+    strict: true,
+    module: ts.ModuleKind.NodeNext,
+    skipLibCheck: true,
+    typeRoots: [join(root, 'node_modules/@types')],
+    types: ['node'],
+  })
+  t.strictSame(
+    ts.getPreEmitDiagnostics(program).map(({ messageText }) => messageText),
+    [],
+  )
+  extract('model-replies.ts', 'model-recipe.js')
+  const { reportsOfWholeResult, ...seen } = JSON.parse(await folder.run('node --no-warnings model-replies.js'))
+  t.strictSame(seen, {
+    visitors: ['AbortError', ...Array(5).fill('About lamps')],
+    hit: { text: 'About lamps', finishReason: 'stop' },
+    modelHadSignal: [true],
+    callsForCutOffReply: 2,
+    embeddings: [true, true],
+    embeddingCalls: 1,
+    embeddingBytes: 8_212,
+    reports: [],
+  })
+  t.match(reportsOfWholeResult, [/without its getters.*"text"/], 'a whole result of `generateText` is warned of')
 })
