@@ -12,4 +12,11 @@ export interface Intended {
   boundOf(release: number): number
 }
 
-export const intended: readonly Intended[] = []
+export const intended: readonly Intended[] = [
+  {
+    name: 'a reload waits for its lease',
+    reason: "A loader starts before its call ends, so a loop cannot store the next page under the previous page's key.",
+    covers: (_, figure) => /^(stale news|slow reload|failing source): (mean|median) trips$/.test(figure),
+    boundOf: (release) => release + 1,
+  },
+]

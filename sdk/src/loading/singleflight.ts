@@ -331,11 +331,14 @@ export class Loads {
 
   /** Counts a reload of the stale value with this version that was given up. Returns true each `giveUpsMax` times. */
   noteGiveUp(key: KeyOfCache, version: Version): boolean {
-    const id = keyIdOf(key)
-    const before = this.#giveUps.get(id)
-    const count = before?.version === version ? before.count + 1 : 1
-    setNewest(this.#giveUps, id, { version, count })
+    const count = this.giveUpsOf(key, version) + 1
+    setNewest(this.#giveUps, keyIdOf(key), { version, count })
     return count % giveUpsMax === 0
+  }
+
+  giveUpsOf(key: KeyOfCache, version: Version): number {
+    const giveUps = this.#giveUps.get(keyIdOf(key))
+    return giveUps !== undefined && giveUps.version === version ? giveUps.count : 0
   }
 
   /** Records that a reload of the key starts. */

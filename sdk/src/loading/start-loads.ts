@@ -105,13 +105,24 @@ async function leaseAndLoad(
     reloadWait = undefined
     if (mayWait && isAnyHeld && refused.length > 0 && runtime.now() - sentMs < backoffMs)
       await new Promise<void>((resolve) => runtime.setTimeout(resolve, backoffMs))
-    // A request that no call waits for must not queue at the node. Clients would hand the lease to each other forever.
     const { awaited = [], left = [] } = Object.groupBy(refused, ({ key }) =>
       request.caller.awaits(key) ? 'awaited' : 'left',
     )
-    for (const { flight } of passOn(left, renewals, leaseAndLoad)) flight.end(abandoned)
+    for (const load of passOn(left, renewals, leaseAndLoad)) {
+      if (staysQueued(request, load)) awaited.push(load)
+      else load.flight.end(abandoned)
+    }
     open = awaited
   }
+}
+
+/**
+ * Returns whether a load that no call waits for keeps requesting a lease that another client holds. That spares the
+ * next callers of a stale value their own requests. It must stop after a hand-over, because clients would otherwise
+ * pass the lease to each other forever.
+ */
+function staysQueued({ context: { engine, loads } }: LoadRequest, { canServeStale, command, version }: Load): boolean {
+  return canServeStale && engine.status !== 'closing' && loads.giveUpsOf(command, version as Version) === 0
 }
 
 interface Round {

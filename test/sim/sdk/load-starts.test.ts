@@ -9,7 +9,7 @@ import { type Test, test } from '#tap'
 import { seed as firstSeed } from '../../seed.ts'
 import { between, oneOf, streamOf } from '../replication/streams.ts'
 import type { Application, ApplicationOptions } from './application.ts'
-import { type Ended, timed } from './open-load.ts'
+import { type Ended, offer, timed } from './open-load.ts'
 import { type SdkWorld, simulate } from './sdk-world.ts'
 
 const stale = { ttlMs: 600_000, staleMs: 600_000 }
@@ -168,6 +168,27 @@ scenario('a refresh never gets the value of a `getOrSet` that has waited for the
   t.equal(await client.cache.get(key), 'refreshed')
   t.notOk(stage.loads.includes('aborted'))
 })
+
+scenario(
+  'while another client reloads, one caller asks for the lease, and one loads if that client dies',
+  async (t, stage) => {
+    const { time } = stage.world
+    const [holder, ...others] = (await Promise.all(Array.from({ length: 7 }, () => stage.connect()))) as [
+      Application,
+      Application,
+    ]
+    const key = await stage.staleKey(holder)
+    await holder.cache.getOrSet(key, () => new Promise(() => {}), stale)
+    await holder.engine.destroy()
+    const read = ({ cache }: Application) => cache.getOrSet(key, stage.loader('new'), stale)
+    for (const ms of [12, 6, 6]) {
+      tookAbout(t, await timed(time, () => read(others[0])), 'old', ms)
+      await time.sleep(600)
+    }
+    await Promise.all(others.map((client) => offer(stage.world, 200, 4, () => read(client))))
+    t.strictSame([stage.loads, await others[0].cache.get(key), stage.errors], [['new'], 'new', []])
+  },
+)
 
 scenario('a lease that comes too late goes to one waiting client', async (t, stage) => {
   const { time, network } = stage.world
