@@ -9,7 +9,8 @@ import type { KeyLocation } from './store.ts'
 /** The fraction of the store's memory that the filters take in addition to it, and their least size in all. */
 export const forgottenKeysShare = 1 / 128
 const bytesMin = 512 * 1_024
-const bitsPerKey = 3
+/** This number is best for a filter that holds ten times as many keys as the budget for tombstones. */
+const bitsPerKey = 5
 const per32Bits = 2 ** -32
 
 /** Returns the checksum that stands for a key. Unlike the store's keyed hash, it needs no record of the key's cache. */
