@@ -37,8 +37,8 @@ const realisticLimits: TinyLimits = {
 /** The sessions have been written and replicated by this time. */
 const settledAt = 3_000
 const partitionMs = 22_000
-/** A filter has false positives. */
-const lostMax = 2
+/** A filter's false positives cost under one session on average. A floor for all keys costs about 15 for each token. */
+const lostMax = 6
 
 export function heavyDeletesPlanOf(seed: number): Plan {
   const random = streamOf(seed, 'heavy deletes')

@@ -72,7 +72,7 @@ await runWorkers({
 })
 const withTinyLimits = [...sometimes, 'version floors', 'missed-invalidations', 'stayed deleted']
 const ranges = [
-  [heavyDeletesFrom, ['split', 'version floors', 'lasting logout']],
+  [heavyDeletesFrom, ['partition of a settled fleet', 'version floors', 'lasting logout']],
   [oneFaultFrom, withOneFault],
   [tinyFrom, withTinyLimits],
 ] as const

@@ -3,7 +3,7 @@
  * other keys on the same ring tokens are deleted or expire through all nodes, on both sides of a partition.
  *
  *  - A logout is not undone, unless as many nodes were lost as it had copies.
- *  - The other sessions survive. Each one that is missing at the end counts as a 'lost session'.
+ *  - The other sessions survive, unless the partition interrupts rebalancing. A missing one is a 'lost session'.
  */
 import { type ByteCommand, encodeTag } from '@ringhold/sdk/internal/protocol'
 import { tagHash } from '#node/store/tag-log.js'
@@ -30,6 +30,8 @@ export class Sessions {
   readonly #leavers = new Map<SimKey, Acknowledged | undefined>()
   #churned = 0
   #hasStarted = false
+  /** Whether a former owner still had a part of a ring token when the partition began. */
+  #wasRebalancing = false
 
   constructor(world: World) {
     this.#world = world
@@ -48,6 +50,10 @@ export class Sessions {
       )
     for (const key of keys.slice(sessionCount, sessionCount + leaverCount))
       schedule.after(2_000 + this.#random() * (plan.chaosMs - 2_000), () => this.#logOut(key))
+    schedule.after(plan.faults.find(({ type }) => type === 'split')?.at ?? 0, () => {
+      this.#wasRebalancing = this.#world.running.some(({ engine }) => engine.status.strayTokens > 0)
+      if (!this.#wasRebalancing) this.#world.count('partition of a settled fleet')
+    })
     const { churn, duringMs, gapMs } = plan.heavyDeletes
     const until = this.#world.now + duringMs[1]
     const next = () => {
@@ -72,7 +78,7 @@ export class Sessions {
           if (type === 'miss' && logout !== undefined) this.#world.count('lasting logout')
           if (type !== 'miss' || this.#leavers.has(key)) return
           this.#world.count('lost session')
-          if (counts.get('lost session') === (plan.heavyDeletes?.lostMax ?? sessionCount) + 1)
+          if (!this.#wasRebalancing && counts.get('lost session') === (plan.heavyDeletes?.lostMax ?? sessionCount) + 1)
             oracle.breach(`${key.name} is one of too many sessions that were lost although their copies were intact`)
         }),
       )
