@@ -1,7 +1,7 @@
 /** The handle of a rate limiter, and the HTTP headers for its results. */
 
 import type { CacheContext } from '../cache-context.ts'
-import { errorOfCommand } from '../call/failed-calls.ts'
+import { rejectionOf } from '../call/failed-calls.ts'
 import { type CallOptions, type CallSettings, checkNames, givenSettings, noOptions } from '../call-options.ts'
 import { type CountedSet, deleteCommand, minCopiesOf, storedKeyOf } from '../commands.ts'
 import { checkOperation, RingholdError, type TokenRequest, takeTokens } from '../protocol/index.ts'
@@ -97,8 +97,14 @@ export class Limiter {
   }
 
   async #consumeTraced(id: string, options: ConsumeOptions): Promise<LimitResult> {
-    const bucket = { cache: this.#context.target.cache, key: this.#keyOf(id) }
-    return await tracedDecision(bucket, (trace) => this.#consume(id, options, trace))
+    const { cache } = this.#context.target
+    let key: string
+    try {
+      key = this.#keyOf(id)
+    } catch (error) {
+      throw rejectionOf(error, { command: 'limiter.consume', cache })
+    }
+    return await tracedDecision({ cache, key }, (trace) => this.#consume(id, options, trace))
   }
 
   async #consume(id: string, options: ConsumeOptions, trace: CommandTrace | undefined): Promise<LimitResult> {
@@ -130,14 +136,16 @@ export class Limiter {
   /** Refills an ID's bucket in the fleet and in this process, and returns whether the fleet's lacked any tokens. */
   async reset(id: string, options: CallOptions = noOptions): Promise<boolean> {
     const { engine, target, localLimits, limiterPeriods } = this.#context
-    const settings = this.#settingsOf(options, readNames)
-    const command = deleteCommand(target, this.#keyOf(id), noOptions)
-    localLimits.delete(target.cache, command.key)
-    limiterPeriods.forget(this.#sharedName, command.key)
+    let key: string | undefined
     try {
+      const settings = this.#settingsOf(options, readNames)
+      const command = deleteCommand(target, this.#keyOf(id), noOptions)
+      key = command.key
+      localLimits.delete(target.cache, key)
+      limiterPeriods.forget(this.#sharedName, key)
       return await engine.calls.run(command, settings, deleteDecoder)
     } catch (error) {
-      throw errorOfCommand(error, command, settings)
+      throw rejectionOf(error, { command: 'delete', cache: target.cache, key, options })
     }
   }
 

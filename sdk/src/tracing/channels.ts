@@ -12,6 +12,7 @@
  */
 import { channel, tracingChannel } from 'node:diagnostics_channel'
 import { type Command, type ErrorCode, type OperationType, RingholdError, typedOf } from '../protocol/index.ts'
+import { channelBytesMax } from '../protocol/limits.ts'
 import { parseTraceparent } from '../protocol/traceparent.ts'
 
 /** The cache and key that a diagnostics message refers to. */
@@ -156,7 +157,8 @@ export function isTraced(): boolean {
 /** Runs a call of `publish`, and publishes it if the `ringhold:publish` channel has subscribers. */
 export function tracedPublish(channel: string, run: (trace?: PublishTrace) => Promise<number>): Promise<number> {
   if (!hasSubscribers(publishes)) return run()
-  const trace = { channel }
+  // The name has not been checked yet, because a refused call has a trace too.
+  const trace = { channel: typeof channel === 'string' ? channel.slice(0, channelBytesMax) : '' }
   return publishes.tracePromise(() => run(trace), trace) as unknown as Promise<number>
 }
 
