@@ -13,6 +13,15 @@ test("a call that waits for another client's load counts as one read", async (t)
   await using direct = await Ringhold.connect(options)
   await using forwarded = await Ringhold.connect({ ...options, routing: 'forwarded' })
 
+  const counted = async (name) => {
+    const run = async (command) => JSON.parse((await called([command, '--json'], { RINGHOLD_NODES: url })).stdout)
+    const [recent, total] = [await run('misses'), await run('caches')].map(({ caches }) =>
+      caches.find((cache) => cache.name === name),
+    )
+    t.strictSame([total.hits, total.misses], [recent.hits, recent.misses], 'the statistics agree')
+    return recent
+  }
+
   /** Loads ten keys, while each of two other clients has `calls` calls waiting. Returns what the nodes have counted. */
   const load = async (name, value, calls) => {
     for (let at = 0; at < 10; at++) {
@@ -28,16 +37,22 @@ test("a call that waits for another client's load counts as one read", async (t)
       })
       await Promise.all(waiters)
     }
-    const run = async (command) => JSON.parse((await called([command, '--json'], { RINGHOLD_NODES: url })).stdout)
-    const [recent, total] = [await run('misses'), await run('caches')].map(({ caches }) =>
-      caches.find((cache) => cache.name === name),
-    )
-    t.strictSame([total.hits, total.misses], [recent.hits, recent.misses], 'the statistics agree')
-    return recent
+    return counted(name)
   }
 
   const served = await load('served', 'a row', 4)
   t.strictSame([served.hits, served.misses, served.advice], [80, 10, undefined], 'it is a hit if the load is stored')
   const unserved = await load('unserved', undefined, 1)
   t.strictSame([unserved.hits, unserved.causes.never], [0, 30], 'it is a miss if the client must load the key itself')
+
+  for (let at = 0; at < 10; at++) {
+    const key = `k${at}`
+    await loader.cache('unawaited').getOrSet(key, async () => {
+      await direct.cache('unawaited', { nearCache: {} }).get(key)
+      await forwarded.cache('unawaited').lookup(key)
+      await fetch(`${url}/v1/caches/unawaited/keys/${key}`, { method: 'HEAD', headers: { 'ringhold-include': 'tags' } })
+      return 'a row'
+    })
+  }
+  t.hasStrict(await counted('unawaited'), { hits: 0, misses: 40 }, 'reads that do not wait for the load remain misses')
 })

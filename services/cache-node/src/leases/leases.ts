@@ -107,6 +107,8 @@ interface Lease {
   readonly holder: LoadRecord
   readonly waiters: Waiter[]
   readonly until: number
+  /** Whether the lease was requested while it was held. Otherwise no reader is waiting for the load. */
+  isContended: boolean
 }
 
 /** The missing keys that one client is loading into one cache. */
@@ -221,6 +223,7 @@ export class Leases {
       this.#evict()
       return 'given'
     }
+    present.isContended = true
     if (request.waitMs <= 0 || this.#waiting >= this.#limits.waitersMax) return 'taken'
     const dueAt = request.now + Math.min(request.waitMs, waitMsMax)
     const kept = keptKeyOf(location)
@@ -235,7 +238,8 @@ export class Leases {
 
   /**
    * Takes over the counting of a miss if another client holds the key's lease, and returns whether it has. If the key
-   * is then written, the reader reads it again, and only that read counts. Otherwise `onUnserved` gets the misses.
+   * is written after a client has waited for the lease, that client reads it again, and only that read counts. Otherwise
+   * `onUnserved` gets the misses.
    */
   deferMiss(read: TurnCommand, now: number, onUnserved: DeferredMisses['onUnserved']): boolean {
     const loads = this.#leases === 0 ? undefined : this.#keys.get(hashOf(read))
@@ -392,7 +396,7 @@ export class Leases {
     const { loads } = holder
     const until = now + Math.min(ttlMs, ttlMsMax)
     if (loads.lease === undefined) this.#leases++
-    loads.lease = { holder, waiters: loads.lease?.waiters ?? [], until }
+    loads.lease = { holder, waiters: loads.lease?.waiters ?? [], until, isContended: loads.lease?.isContended ?? false }
     holder.until = Math.max(holder.until, until)
     this.#dueAt = Math.min(this.#dueAt, until)
   }
@@ -462,7 +466,8 @@ export class Leases {
 
 /** Reports the misses that were deferred during a lease that ends, unless their clients read the key again. */
 function endDeferredMisses({ loads, location }: LoadRecord, result: LeaseResult): void {
-  if (result !== 'changed') loads.deferred?.onUnserved(bytesOf(location.key), loads.deferred.count)
+  const isReadAgain = result === 'changed' && loads.lease?.isContended
+  if (!isReadAgain) loads.deferred?.onUnserved(bytesOf(location.key), loads.deferred.count)
   loads.deferred = undefined
 }
 
