@@ -3,11 +3,16 @@
  * so the short period refills it, and the long limit never holds.
  *
  * Two periods under one name are no mistake in themselves: plans have different periods for different IDs, and a period
- * can be changed. The sign of the mistake is an ID that returns to a period which it has just left.
+ * can be changed. Neither is a return to an earlier period, as when a user moves back to a former plan or a change is
+ * undone. The sign of the mistake is an ID that keeps returning.
+ *
+ * Limits are not compared, because a program may compute one ID's limit for each request.
  */
 import { LRUCache } from 'lru-cache'
-import { RingholdError } from '../protocol/index.ts'
+import { RingholdError, type TokenRequest, takeTokens } from '../protocol/index.ts'
 
+/** How many returns to an earlier period are accepted, if each follows the last within the longer period. */
+export const periodReturnsMax = 3
 /** The most names, and the most IDs, that a client remembers. Beyond that, the least recently used one is forgotten. */
 export const rememberedLimitersMax = 10_000
 /** The most periods that are remembered for one ID. Beyond that, the oldest one is forgotten. */
@@ -24,14 +29,22 @@ export interface LimiterName {
 
 interface PeriodUse {
   readonly periodMs: number
-  readonly atMs: number
+  /** The bucket that this client's calls with this period would have if they shared it with no others. */
+  readonly bucket: Parameters<typeof takeTokens>[1]
+}
+
+interface History {
+  /** The periods that an ID has used, the latest first. */
+  uses: readonly PeriodUse[]
+  returns: number
+  /** When the count of returns starts again. */
+  returnsEndMs: number
 }
 
 export class LimiterPeriods {
   readonly #now: () => number
   #names: LRUCache<string, LimiterName> | undefined
-  /** The last use of each period by a bucket, the latest first. */
-  #uses: LRUCache<string, readonly PeriodUse[]> | undefined
+  #histories: LRUCache<string, History> | undefined
 
   constructor(now: () => number) {
     this.#now = now
@@ -52,25 +65,35 @@ export class LimiterPeriods {
   }
 
   /**
-   * Records that a bucket is used with a period. Returns the period that has interrupted this one, if the two still
-   * affect each other. The use counts in any case, so that an ID which moves back to its former plan is not locked out.
+   * Records a request for a bucket, and returns the other period if the request must be rejected. Once an ID has returned
+   * too often, that applies to each further return, and to each request above its own limit, which the other period may
+   * have made room for. A rejected return counts too, so an ID that then stays with its period is not locked out.
    */
-  use({ cache, hasSeveralPeriods }: LimiterName, key: string, periodMs: number): number | undefined {
+  use({ cache, hasSeveralPeriods }: LimiterName, key: string, request: TokenRequest): number | undefined {
     if (!hasSeveralPeriods) return undefined
-    this.#uses ??= boundedTable()
+    this.#histories ??= boundedTable()
     const id = idOf(cache, key)
-    const uses = this.#uses.get(id) ?? []
-    const atMs = this.#now()
-    const others = uses.filter((use) => use.periodMs !== periodMs)
-    this.#uses.set(id, [{ periodMs, atMs }, ...others.slice(0, periodsPerIdMax - 1)])
-    const [latest] = uses
-    const own = uses.find((use) => use.periodMs === periodMs)
-    if (latest === undefined || own === undefined || own === latest) return undefined
-    return atMs - own.atMs < Math.max(periodMs, latest.periodMs) ? latest.periodMs : undefined
+    const history = this.#histories.get(id) ?? { uses: [], returns: 0, returnsEndMs: 0 }
+    this.#histories.set(id, history)
+    const { periodMs } = request
+    const nowMs = this.#now()
+    const own = history.uses.find((use) => use.periodMs === periodMs)
+    const others = history.uses.filter((use) => use !== own).slice(0, periodsPerIdMax - 1)
+    const otherMs = others[0]?.periodMs
+    const isReturn = own !== undefined && own !== history.uses[0]
+    const { changed } = takeTokens(request, own?.bucket, nowMs)
+    history.uses = [{ periodMs, bucket: changed ?? own?.bucket }, ...others]
+    if (nowMs >= history.returnsEndMs) history.returns = 0
+    if (isReturn) {
+      history.returns++
+      history.returnsEndMs = nowMs + Math.max(periodMs, otherMs ?? 0)
+    }
+    const isAboveLimit = changed === undefined
+    return history.returns > periodReturnsMax && (isReturn || isAboveLimit) ? otherMs : undefined
   }
 
   forget({ cache }: LimiterName, key: string): void {
-    this.#uses?.delete(idOf(cache, key))
+    this.#histories?.delete(idOf(cache, key))
   }
 }
 
@@ -79,7 +102,7 @@ export function alternationError(name: string, periodMs: number, otherMs: number
   const limiters = `limiters named ${JSON.stringify(name.slice(0, 80))}`
   return new RingholdError('RINGHOLD_BAD_OPTION', {
     detail: `one ID alternates between ${limiters} with the periods ${periodMs} ms and ${otherMs} ms, which share its bucket, so the shorter period would cancel the longer limit`,
-    advice: 'Rename one of the limiters. If the ID has moved to another plan, call `reset` for it when it moves.',
+    advice: 'Rename one of the limiters.',
   })
 }
 

@@ -90,7 +90,7 @@ export class Limiter {
    * cause: the key's node has just failed or stalled, the waiting calls fit into one round trip, or the whole client
    * has reached `inFlightMax`.
    *
-   * Rejects with RINGHOLD_BAD_OPTION if this client's calls for the ID alternate between two periods under one name.
+   * Rejects with RINGHOLD_BAD_OPTION if this client's calls for the ID keep alternating between periods under one name.
    */
   consume(id: string, options: ConsumeOptions = noOptions): Promise<LimitResult> {
     return isTraced() ? this.#consumeTraced(id, options) : this.#consume(id, options, undefined)
@@ -124,7 +124,7 @@ export class Limiter {
       const denied = await sendRead(call, partOf(trace, { ...operation, cost: 0 }), deny, undefined, denial)
       return denied ?? this.#consumeLocally(call, operation)
     }
-    const otherMs = cost > 0 ? this.#context.limiterPeriods.use(this.#sharedName, call.key, periodMs) : undefined
+    const otherMs = cost > 0 ? this.#context.limiterPeriods.use(this.#sharedName, call.key, operation) : undefined
     if (otherMs !== undefined) throw alternationError(this.#name, periodMs, otherMs)
     const result = await (cost === 0
       ? sendRead(call, operation, unchanged<LimitResult>, undefined, this.#decoder.whenKeyBusy)
