@@ -92,12 +92,9 @@ function narrows(name: string, value: unknown): boolean {
 }
 
 function selectionError(method: Method, name: string): RingholdError {
-  const refusal = `\`${method}\` cannot select entries by \`${name}\``
-  return badOption(
-    method === 'clear'
-      ? `${refusal}, so nothing was deleted; use \`prefix\` or \`invalidateTag\``
-      : `${refusal}; use \`prefix\`, or \`invalidateTag\` to delete the entries that have a tag`,
-  )
+  const outcome = method === 'clear' ? ', so nothing was deleted' : ''
+  const byTag = name === 'tags' ? ', or `invalidateTag` to delete the entries that have a tag' : ''
+  return badOption(`\`${method}\` cannot select entries by \`${name}\`${outcome}; use \`prefix\`${byTag}`)
 }
 
 function isOptionsObject(given: unknown): boolean {
