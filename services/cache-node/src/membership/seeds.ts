@@ -353,7 +353,7 @@ function isUnanswered(result: PushPullResult): boolean {
 const addressesMax = 64
 
 /** Matches an IPv4 address or a bracketed IPv6 address, neither of which needs a DNS lookup. */
-const isAddress = /^(\d+\.\d+\.\d+\.\d+|\[.*\])$/
+export const isAddress = /^(\d+\.\d+\.\d+\.\d+|\[.*\])$/
 
 /**
  * One configured seed, whose host name is resolved periodically for the life of the node. The name may have many
