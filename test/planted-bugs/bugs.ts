@@ -455,6 +455,27 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: 'if (false)',
   },
   {
+    name: 'a filtered floor ignores the deletes that a peer has executed in place of this node',
+    caughtBy: takeoverTest('takes its ring tokens back'),
+    file: '#node/replication/floor-exchange.js',
+    find: 'this.#options.emptyTakeovers.servedBy(holder, token);',
+    replace: ';',
+  },
+  {
+    name: 'a filtered floor ignores the deletes that a replica has missed during a pause',
+    caughtBy: takeoverTest('has paused during a partition'),
+    file: '#node/replication/engine.js',
+    find: 'this.#parts.emptyTakeovers.woke();',
+    replace: '',
+  },
+  {
+    name: 'after a partition, a coordinator asks only one of two peers whose floors have different filters',
+    caughtBy: takeoverTest('two owners with equal floors'),
+    file: '#node/replication/rebalance/sync.js',
+    find: 'mayBeFiltered ? undefined : ',
+    replace: '',
+  },
+  {
     name: 'a filtered floor ignores the deletes that only a leaving node has received',
     caughtBy: takeoverTest('leaves during a partition'),
     file: '#node/store/version-floors.js',

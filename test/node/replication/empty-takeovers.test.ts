@@ -37,7 +37,7 @@ function split(net, side) {
   return viewOf(side)
 }
 
-function heal(net) {
+function heal(net, ms = 8_000) {
   const running = [...net.nodes.values()].filter(({ isDown }) => !isDown)
   net.fate = () => 1
   for (const node of running) node.incarnation++
@@ -46,7 +46,7 @@ function heal(net) {
     Object.fromEntries(statuses),
     running.map(({ name }) => name),
   )
-  net.run(8_000)
+  net.run(ms)
   return (keys) => keys.filter((key) => running.some((node) => node.storedValue(key) !== undefined))
 }
 
@@ -103,6 +103,56 @@ test('a node that leaves during a partition passes on the deletes that its fello
   net.node('a').isDown = true
   t.ok(own.length > 10)
   t.strictSame(heal(net)(own), [])
+})
+
+/** Splits a and b from the others, and logs out the leavers while b is declared dead too. Then b returns. */
+function logOutWithoutFellow({ hasPaused }) {
+  const { net, neighbours } = fleet('abcde')
+  const view = split(net, 'ab')
+  const [{ fate }, b] = [net, net.node('b')]
+  b.isPaused = true
+  net.fate = () => 'refused'
+  net.setView({ ...view, b: 'dead' }, ['a'])
+  net.run(1_000)
+  logOut(net, neighbours)
+  net.fate = fate
+  b.isPaused = false
+  if (hasPaused) b.perform(b.engine.woke(b.moment))
+  b.incarnation++
+  net.setView(view, ['a', 'b'])
+  net.run(10_000)
+  return net
+}
+
+/** Heals the partition, and returns the leavers that a read finds at any time, also before the repair has finished. */
+function leaversReadAfterHealing(net) {
+  heal(net, 0)
+  const found = new Set()
+  for (let round = 0; round < 30; round++) {
+    const reads = leavers.map((key) => [key, net.node('c').get(key)])
+    net.run(200)
+    for (const [key, { answer }] of reads) if (answer?.outcome?.type === 'hit') found.add(key)
+  }
+  return [...found]
+}
+
+test('after a partition, a delete holds although only one of two owners with equal floors has received it', async (t) => {
+  t.strictSame(leaversReadAfterHealing(logOutWithoutFellow({ hasPaused: false })), [])
+})
+
+test('a coordinator that takes its ring tokens back during a partition covers the deletes that it has missed', async (t) => {
+  const net = logOutWithoutFellow({ hasPaused: false })
+  const own = leavers.filter((key) => ownersOf(net, key)[0] === 'b')
+  net.node('a').isDown = true
+  const returned = leaversReadAfterHealing(net).filter((key) => own.includes(key))
+  t.ok(own.length > 10)
+  t.strictSame(returned, [])
+})
+
+test('a replica that has paused during a partition covers the deletes that it has missed', async (t) => {
+  const net = logOutWithoutFellow({ hasPaused: true })
+  net.node('a').isDown = true
+  t.strictSame(leaversReadAfterHealing(net), [])
 })
 
 test('a floor covers all keys again once the absent members have been gone for the grace period', async (t) => {

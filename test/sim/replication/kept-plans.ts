@@ -39,6 +39,13 @@ export const returningClient = 'a Redis client reaches an isolated node just as 
 export const lateDelete =
   'a coordinator is cut off while it replicates a delete, and drops the tombstone before it claims its ring token again'
 
+const isolatedPair = 'two of five nodes are isolated while many keys expire, after a join'
+
+/** The events without which a plan would check nothing. */
+export const neededEvents: Readonly<Record<string, readonly string[]>> = {
+  [isolatedPair]: ['partition of a settled fleet', 'version floors', 'lasting logout'],
+}
+
 const lines = readFileSync(new URL('kept-plans.jsonl', import.meta.url), 'utf8').trim()
 
 export const keptPlans: Readonly<Record<string, Plan>> = Object.fromEntries(

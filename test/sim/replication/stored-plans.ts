@@ -1,6 +1,6 @@
 /** The stored simulator plans. They are the same in every run, whatever SEED is. */
 import { joinScenarios } from './join-plans.ts'
-import { keptPlans } from './kept-plans.ts'
+import { keptPlans, neededEvents } from './kept-plans.ts'
 import { knownLimits } from './known-limits.ts'
 import { type Plan, planOf, tinyFrom } from './plan.ts'
 
@@ -26,7 +26,7 @@ export const fixedSeeds: readonly number[] = [1, 2, 3, 12, 26, tinyFrom + 2]
 
 /** The plans that the gate or the release run checks, as stored/test-plans.ts decides. */
 export const storedPlans: readonly StoredPlan[] = [
-  ...Object.entries(keptPlans).map(([name, plan]) => ({ name, plan })),
+  ...Object.entries(keptPlans).map(([name, plan]) => ({ name, plan, reaches: neededEvents[name] ?? [] })),
   ...Object.entries(joinScenarios(1)).map(([name, scenario]) => ({ name, ...scenario })),
   ...Object.entries(knownLimits).map(([name, limit]) => ({ name, ...limit })),
 ]

@@ -8,7 +8,7 @@
  *
  * A filter holds only the deletes that this node has received. A peer's floor can stand for others, so it covers all
  * keys here too. The exception is a peer that has taken the token over together with this node: the two have received
- * the same deletes since, so each has its own record of them.
+ * the same deletes since, so each has its own record of them. That ends when one of them has served without the other.
  */
 import type { Ring } from '@ringhold/sdk/ring'
 import type { VersionFloors } from '../store/version-floors.ts'
@@ -73,6 +73,16 @@ export class EmptyTakeovers {
     if (this.#floors.isFiltered(token)) return
     for (const tokens of this.#shared.values()) tokens.delete(token)
     this.#floors.startFilter(token)
+  }
+
+  /** Records that a peer has coordinated a ring token in place of this node, and may have forgotten those deletes. */
+  servedBy(peer: string, token: number): void {
+    this.#shared.get(peer)?.delete(token)
+  }
+
+  /** Records the end of a pause, during which the peers may have gone on without this node. */
+  woke(): void {
+    this.#shared.clear()
   }
 
   /** Records that a peer has the same entries in these ring tokens. */

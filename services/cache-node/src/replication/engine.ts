@@ -399,6 +399,7 @@ export class ReplicationEngine {
    */
   woke(moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
+    this.#parts.emptyTakeovers.woke()
     this.#roles.woke()
     return this.#end()
   }

@@ -171,11 +171,13 @@ export class FloorExchange {
   }
 
   /**
-   * Handles the takeover of a ring token of which a crash has left no complete copy. Peers with partial copies may be
-   * the only nodes that saw some deletes, so this node adopts the versions up to which they have dropped tombstones.
-   * Former owners could otherwise bring the deleted entries back.
+   * Handles the takeover of a ring token from its `holder`, if it has one. If a crash has left no complete copy, peers
+   * with partial copies may be the only nodes that saw some deletes, so this node adopts the versions up to which they
+   * have dropped tombstones. Former owners could otherwise bring the deleted entries back.
    */
-  claimed(token: number, digests: readonly TokenDigest[]): void {
+  claimed(token: number, digests: readonly TokenDigest[], holder: string | undefined): void {
+    if (holder !== undefined && digests.some(({ floor }) => floor !== undefined))
+      this.#options.emptyTakeovers.servedBy(holder, token)
     if (!this.#options.completeness.takeOrphan(token)) return
     for (const { floor } of digests)
       if (floor?.version === 0) this.merge({ ...floor, version: floor.dropped }, undefined)

@@ -133,7 +133,7 @@ export class TokenSync implements PullListener {
     if (claimed.some((token) => this.#syncing.has(token))) {
       this.#pulls.cancelExcept((token) => !tokens.has(token) || !this.#syncing.has(token))
     }
-    const sourcesByToken = sourcesOf(digests)
+    const sourcesByToken = sourcesOf(digests, this.#peers.isMerging)
     for (const token of claimed) {
       const mine = this.#context.store.digest(token)
       const before = this.#syncing.get(token)?.sources ?? []
@@ -145,6 +145,7 @@ export class TokenSync implements PullListener {
       this.#options.floorExchange.claimed(
         token,
         sources.map(({ digest }) => digest),
+        holder,
       )
       if (holder === undefined && mine.entries === 0) this.#putOwnersLast(token, sources)
       // Pull from the ring token's previous coordinator even though that node has no entries for the token. That node
@@ -506,13 +507,20 @@ export interface SyncSource {
   readonly peers: string[]
 }
 
-/** Returns the sources of each ring token, from the peers' digests. The source with the most entries comes first. */
-export function sourcesOf(digests: ReadonlyMap<string, readonly TokenDigest[]>): Map<number, SyncSource[]> {
+/**
+ * Returns the sources of each ring token, from the peers' digests. The source with the most entries comes first. After a
+ * partition, each peer with a version floor is a source of its own, because equal floors can have different filters.
+ */
+export function sourcesOf(
+  digests: ReadonlyMap<string, readonly TokenDigest[]>,
+  isMerging: boolean,
+): Map<number, SyncSource[]> {
   const byToken = new Map<number, SyncSource[]>()
   for (const [peer, ofPeer] of digests) {
     for (const digest of ofPeer) {
       const sources = byToken.get(digest.token)
-      const equivalent = sources?.find((source) => isEqual(source.digest, digest))
+      const mayBeFiltered = isMerging && (digest.floor?.version ?? 0) > lowestFloor
+      const equivalent = mayBeFiltered ? undefined : sources?.find((source) => isEqual(source.digest, digest))
       if (equivalent !== undefined) equivalent.peers.push(peer)
       else if (sources === undefined) byToken.set(digest.token, [{ digest, peers: [peer] }])
       else sources.push({ digest, peers: [peer] })
