@@ -28,6 +28,11 @@ export class DeathWatch {
     return names
   }
 
+  /** Drops the departures when the whole fleet has stopped, because no node was left to take over the subscribers. */
+  dropDepartures(): void {
+    this.#departures.clear()
+  }
+
   add(report: EventReport, at: number): void {
     if (report.type !== 'member') return
     const { name, incarnation, status } = report

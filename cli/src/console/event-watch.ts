@@ -48,6 +48,7 @@ export class EventWatch {
     if (era !== this.#era) {
       this.close()
       this.deaths.keep([])
+      this.deaths.dropDepartures()
     }
     this.#era = era
     // A fleet or a node without a fleet ID is still starting, and may belong to the next era.
@@ -65,6 +66,7 @@ export class EventWatch {
       this.#lostAt = Date.now() - Math.round(waitedMs)
       this.#history.note('No node responds to the console.', this.#lostAt)
     }
+    this.deaths.dropDepartures()
     this.close()
   }
 

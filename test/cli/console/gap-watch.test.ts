@@ -1,4 +1,5 @@
 import { DeathWatch } from '#cli/console/death-watch.js'
+import { EventWatch } from '#cli/console/event-watch.js'
 import { GapWatch } from '#cli/console/gap-watch.js'
 import { recentMs } from '#cli/console/refusal-watch.js'
 import { test } from '#tap'
@@ -71,4 +72,21 @@ test('a planned restart between two polls causes no gap, but a later crash does'
   t.equal(poll(0, 9_000), 0)
   t.equal(poll(5_000, 2_000, ['left', 1], ['alive', 2]), 0)
   t.equal(poll(10_000, 1_000, ['left', 1], ['alive', 3]), 3, 'a repeated report of the departure is no excuse')
+})
+
+test('a planned stop of the whole fleet is a gap, because no node takes over the subscribers', async (t) => {
+  const follow = (events, era) => events.follow({ identity: { fleet: 'shop' }, members: [] }, era, {})
+  const rows = {
+    'a poll finds no node': (events) => events.lose(0),
+    'the next poll finds the restarted fleet': (events) => follow(events, 1),
+  }
+  for (const [title, notice] of Object.entries(rows)) {
+    const [watch, events] = [new GapWatch(), new EventWatch()]
+    follow(events, 0)
+    watch.update([node('b', 9_000, { subscribers: 3 })], alive('b'), 0)
+    events.deaths.add({ type: 'member', name: 'b', status: 'left', incarnation: 1 }, 1_000)
+    notice(events)
+    watch.excuse(events.deaths.takeDepartures())
+    t.strictSame(watch.update([node('b', 500)], alive('b'), 5_000), { count: 3, lostNodes: ['b'] }, title)
+  }
 })
