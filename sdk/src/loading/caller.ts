@@ -15,7 +15,7 @@ import { cachedValueOf, isWithin, leave, type RequestedKey, readAll, shared } fr
 import { isNull, knownTagsOf, type LoadRequest, type MissingKey, traceUnstored } from './load.ts'
 import { LoadedStreams } from './loaded-streams.ts'
 import { ReloadWait } from './reload-wait.ts'
-import type { Flight, LoadFailure, LoadResult } from './singleflight.ts'
+import type { Flight, LoadFailure, LoadResult, Standby } from './singleflight.ts'
 import { loadAll } from './start-loads.ts'
 
 /** The setting with which a call's steps wait for earlier bursts. */
@@ -59,6 +59,8 @@ export class Caller {
   #streamedKeys: Set<string> | undefined
   /** The waits for the leases of the reloads that this call has begun, and whose values it may not wait for. */
   #reloadWaits: ReloadWait[] | undefined
+  /** The loads that this call has offered to take over. */
+  #offers: { readonly flight: Flight; readonly standby: Standby }[] | undefined
   #asyncContext: AsyncContext | undefined
   #isRefresh = false
   #hasEnded = false
@@ -87,6 +89,8 @@ export class Caller {
   end(values: Iterable<unknown>): void {
     this.#hasEnded = true
     this.#asyncContext = undefined
+    if (this.#offers !== undefined) for (const { flight, standby } of this.#offers) flight.standbys?.delete(standby)
+    this.#offers = undefined
     this.#streams.end(values)
   }
 
@@ -208,8 +212,10 @@ export class Caller {
   #standBy(flight: Flight, key: string, canServeStale: boolean): void {
     if (flight.hasStarted || flight.hasEnded || flight.isRefresh !== this.#isRefresh) return
     this.#asyncContext ??= captureContext()
-    flight.standbys ??= []
-    flight.standbys.push({ request: this.#request, key, canServeStale, context: this.#asyncContext })
+    const standby = { request: this.#request, key, canServeStale, context: this.#asyncContext }
+    flight.standbys = (flight.standbys ?? new Set()).add(standby)
+    this.#offers ??= []
+    this.#offers.push({ flight, standby })
   }
 
   /** Counts a key that was served at once as a hit, and one that waits for a load as a miss, unless it failed open. */

@@ -84,8 +84,8 @@ export class Flight {
   readonly task = new Task()
   /** The tags that the value will be stored with, as far as they are known before it has been loaded. */
   tags: readonly string[]
-  /** The calls that have joined the load before its loader started, in that order. */
-  standbys: Standby[] | undefined
+  /** The calls that have joined the load before its loader started, in that order. Each leaves when it ends. */
+  standbys: Set<Standby> | undefined
   /** Whether the key has changed since the loader started, so that the value must be neither stored nor shared. */
   isSuperseded = false
   /** Whether the fleet has stored the loaded value. */

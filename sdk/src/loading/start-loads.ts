@@ -197,7 +197,7 @@ function passOn(loads: readonly Load[], renewals: Renewals, resume: typeof start
   for (const load of loads) {
     renewals.delete(load)
     const { flight } = load
-    const standby = flight.standbys?.find(({ request, key }) => request.caller.awaits(key))
+    const standby = flight.standbys?.values().find(({ request, key }) => request.caller.awaits(key))
     if (standby === undefined) {
       unwanted.push(load)
       continue
