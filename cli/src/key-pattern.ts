@@ -98,7 +98,7 @@ export function reachesHash(prefix: string): boolean {
 }
 
 /** Returns the true start of a shortened key, or undefined for any other key. */
-function shortenedStartIn(listed: string): string | undefined {
+export function shortenedStartIn(listed: string): string | undefined {
   const start = listed.replace(hashSuffix, '')
   if (start === listed) return undefined
   const bytes = encoder.encode(start).length

@@ -47,7 +47,11 @@ export function storedHashOf(object: unknown): Uint8Array {
   const fields = isPlain ? Object.entries(object as object).filter(([, value]) => value !== undefined) : []
   if (fields.length === 0 || fields.length > hashFieldsMax)
     throw bad(`a hash must be an object with 1 to ${hashFieldsMax} fields; to remove all fields, delete the key`)
-  const items = fields.flatMap(([name, value]) => [nameBytesOf(name, 'field name'), valueBytesOf(name, value)])
+  return storedFieldsOf(fields.flatMap(([name, value]) => [nameBytesOf(name, 'field name'), valueBytesOf(name, value)]))
+}
+
+/** Encodes a hash from the name and then the value of each field. The names must be distinct. */
+export function storedFieldsOf(items: readonly Uint8Array[]): Uint8Array {
   const writer = new FrameWriter(items.reduce((bytes, item) => bytes + hashItemHeadBytes + item.length, 0))
   for (const item of items) {
     writer.u32(item.length)

@@ -18,8 +18,19 @@ export function locationOf(cache: string, key: string, hasSetting: boolean): Sto
   const bytes = redisKeyOf(key)
   // The name of a group looks like a key with a hash tag, but is the entry itself.
   const mayBeGrouped = cacheGroups(cache, hasSetting) && listedGroupOf(cache, key) === undefined
-  const group = mayBeGrouped ? groupKeyOf(cache, bytes) : undefined
-  return { key: textOf(new Key(cache, bytes, 0, bytes.length)), ...(group && { group: textOf(group) }) }
+  const group = mayBeGrouped ? groupNameOf(cache, bytes) : undefined
+  return { key: storedNameOf(cache, bytes), ...(group && { group }) }
+}
+
+/** Returns the key under which a Redis key is stored outside a group. */
+export function storedNameOf(cache: string, key: Uint8Array): string {
+  return textOf(new Key(cache, key, 0, key.length))
+}
+
+/** Returns the key of the group that would hold a Redis key, or undefined if the key has no hash tag. */
+export function groupNameOf(cache: string, key: Uint8Array): string | undefined {
+  const group = groupKeyOf(cache, key)
+  return group && textOf(group)
 }
 
 /** Returns whether a cache groups Redis keys by hash tag, as those of some numbered databases do without the setting. */
@@ -28,5 +39,5 @@ export function cacheGroups(cache: string, hasSetting: boolean): boolean {
 }
 
 function textOf({ bytes, from, to }: Key): string {
-  return Buffer.from(bytes.subarray(from, to)).toString()
+  return Buffer.from(bytes.buffer, bytes.byteOffset + from, to - from).toString()
 }

@@ -73,18 +73,23 @@ export class StoredGroup {
   readonly #patch: Patch | undefined
   readonly #expiresAt: number
   readonly #now: number
+  readonly #keepsExpiry: boolean
   #searches = 0
   #names: NameSet | undefined
   /** The offset of the first member with each name in `#names`. Only a malformed group repeats a name. */
   readonly #named: number[] = []
 
-  /** Any client of the SDK can store other bytes under a group's key. They count as an empty group. */
-  constructor(entry: OperationEntry | undefined, now: number) {
+  /**
+   * Any client of the SDK can store other bytes under a group's key. They count as an empty group. With `keepsExpiry`, a
+   * rewrite avoids changing the entry's expiry, as it always does for a patched entry.
+   */
+  constructor(entry: OperationEntry | undefined, now: number, options?: { readonly keepsExpiry: boolean }) {
     const bytes = entry?.contentType === groupType ? entry.value : empty
     this.#bytes = bytes
     this.#patch = bytes === empty ? undefined : entry?.patch
     this.#expiresAt = entry?.expiresAt ?? now
     this.#now = now
+    this.#keepsExpiry = this.#patch !== undefined || options?.keepsExpiry === true
     let at = 0
     for (let count = 0; at < bytes.length && count < hashFieldsMax; count++) {
       const fieldsAt = itemEnd(bytes, at)
@@ -197,7 +202,7 @@ export class StoredGroup {
    */
   #entryExpiryOf(expiries: readonly (number | undefined)[]): number | undefined {
     const needed = lastExpiryOf(expiries, this.#now)
-    if (needed === undefined || this.#patch === undefined) return needed
+    if (needed === undefined || !this.#keepsExpiry) return needed
     const slackMs = needed - this.#now > lastingMs / 2 ? lastingMs / 2 : expirySlackMs
     const old = Math.floor(this.#expiresAt)
     return old >= needed && old <= needed + slackMs ? old : needed + slackMs
