@@ -7,6 +7,8 @@
  *                        ├─► dist/lua.wasm        the Lua interpreter, with fuel metering added
  *       node_modules ────┴─► dist/LICENSES.txt    licences of the bundled packages
  *
+ * The CLI's Redis client becomes a second bundle, cli/dist/ringhold-redis.js, which only two commands load.
+ *
  * Identifiers are not minified and lines are short, so stack traces are readable without the source map.
  * The script does nothing if the bundle is up to date.
  */
@@ -18,9 +20,15 @@ const root = fileURLToPath(new URL('..', import.meta.url))
 const programs = {
   node: { folder: 'services/cache-node/dist', entry: 'program.js', file: 'main.js', hasLua: true },
   // The image links this file into its PATH.
-  command: { folder: 'cli/dist', entry: 'main.js', file: 'ringhold.js', hashbang: '#!/usr/bin/env node\n' },
+  command: {
+    folder: 'cli/dist',
+    entry: 'main.js',
+    file: 'ringhold.js',
+    hashbang: '#!/usr/bin/env node\n',
+    lazy: { entry: 'redis-client.js', file: 'ringhold-redis.js' },
+  },
 }
-const { entry, file, hasLua, hashbang = '', ...place } = programs[process.argv[2] ?? 'node']
+const { entry, file, hasLua, hashbang = '', lazy, ...place } = programs[process.argv[2] ?? 'node']
 const folder = join(root, place.folder)
 const program = join(folder, file)
 /** The bundle is rebuilt if any of these is newer: the compiled sources, the installed packages or this script. */
@@ -47,21 +55,38 @@ llhttp, Copyright Fedor Indutny, 2018
 if (!existsSync(program) || origins.some((origin) => changedAt(origin) >= changedAt(program))) await bundle()
 
 async function bundle() {
+  // The program comes last, because its modification time marks the build as complete.
+  const builds = await Promise.all([...(lazy ? [compile(lazy, '')] : []), compile({ entry, file }, hashbang)])
+  const inputs = builds.flatMap(({ metafile }) => Object.keys(metafile.inputs))
+  if (hasLua) {
+    const { metered } = await import('../services/cache-node/dist/operations/lua/metering.js')
+    replace(join(folder, 'lua.wasm'), metered(readFileSync(join(root, luaModule))))
+    inputs.push(luaModule)
+  }
+  replace(join(folder, 'LICENSES.txt'), licencesOf(inputs))
+  for (const { outputFiles } of builds)
+    for (const { path, contents } of outputFiles.toSorted(mapsFirst)) replace(path, contents)
+}
+
+async function compile({ entry, file }, hashbang) {
   // Import esbuild lazily, because the bundle is usually up to date.
   const { build } = await import('esbuild')
-  const { outputFiles, metafile } = await build({
+  return build({
     absWorkingDir: root,
     entryPoints: [join(folder, entry)],
-    outfile: program,
+    outfile: join(folder, file),
     bundle: true,
     platform: 'node',
     format: 'esm',
     target: 'node26',
-    // Only tests use Fastify's `inject`, which needs this package.
-    external: ['light-my-request'],
+    // Only tests use Fastify's `inject`, which needs the first package. The others are options of the Redis client.
+    external: ['light-my-request', '@node-rs/xxhash', '@opentelemetry/api'],
     // Fastify passes its own fast-uri to Ajv, so Ajv's copy in another version would never be used.
     alias: { 'fast-uri': 'fast-uri' },
-    plugins: [{ name: 'http-without-undici', setup: httpWithoutUndici }],
+    plugins: [
+      { name: 'http-without-undici', setup: httpWithoutUndici },
+      ...(lazy ? [{ name: 'lazy-bundle', setup: lazyBundle }] : []),
+    ],
     // Bundled CommonJS packages need `require` to load Node.js built-in modules.
     banner: {
       js: `${hashbang}import { createRequire } from 'node:module'\nconst require = createRequire(import.meta.url)`,
@@ -75,14 +100,15 @@ async function bundle() {
     metafile: true,
     write: false,
   })
-  const inputs = Object.keys(metafile.inputs)
-  if (hasLua) {
-    const { metered } = await import('../services/cache-node/dist/operations/lua/metering.js')
-    replace(join(folder, 'lua.wasm'), metered(readFileSync(join(root, luaModule))))
-    inputs.push(luaModule)
-  }
-  replace(join(folder, 'LICENSES.txt'), licencesOf(inputs))
-  for (const { path, contents } of outputFiles.toSorted(mapsFirst)) replace(path, contents)
+}
+
+/** Makes the `import()` of the lazy module load its own bundle. */
+function lazyBundle(build) {
+  build.onResolve({ filter: /^\./ }, ({ kind, path, resolveDir }) =>
+    kind === 'dynamic-import' && join(resolveDir, path) === join(folder, lazy.entry)
+      ? { path: `./${lazy.file}`, external: true }
+      : undefined,
+  )
 }
 
 /**

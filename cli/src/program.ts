@@ -24,6 +24,7 @@ import { addMisses } from './commands/misses.ts'
 import { addOwner } from './commands/owner.ts'
 import { addPing } from './commands/ping.ts'
 import { addPublish } from './commands/publish.ts'
+import { addExport, addImport } from './commands/redis-copy.ts'
 import { addRestart } from './commands/restart.ts'
 import { addRestore } from './commands/restore.ts'
 import { addRing } from './commands/ring.ts'
@@ -139,6 +140,7 @@ function programFor(shell: Shell, terminal: Terminal): Command {
   addGroup(program, 'Fleet:', fleetCommands, shell)
   addGroup(program, 'Keys:', keyCommands, shell)
   addGroup(program, 'Caches:', cacheCommands, shell)
+  addGroup(program, 'Redis:', [addImport, addExport], shell)
   addGroup(program, 'Channels:', [addPublish, addSubscribe], shell)
   addGroup(program, 'Access:', accessCommands, shell)
   warnOfRepeatedOptions(program, (text) => terminal.stderr.write(`warning: ${text}\n`))
@@ -208,6 +210,7 @@ Environment:
   RINGHOLD_TLS_OPTIONAL set to 1 to allow http:// addresses although the variables above are set
   RINGHOLD_STATE_DIR    state directory of the local fleet (default: ringhold-<uid> in the temporary directory,
                         or ringhold-<user name> there on Windows)
+  REDISCLI_AUTH         password of Redis for import and export, if the URL has none
   NO_COLOR              disables colours, which are also off when the output is not a terminal
 
 Data goes to stdout, and messages go to stderr.`
