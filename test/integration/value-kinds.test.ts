@@ -94,8 +94,8 @@ for (const format of Object.keys(codecs) as FormatName[])
 
 test("the manual's codec keeps the classes of a library", async (t) => {
   const { client } = await stage(t, 'classes')
-  const [printed = ''] = /^\/\/ class-codec\.ts\n.*?(?=^```)/ms.exec(readFileSync('docs/values.md', 'utf8')) ?? []
-  const code = stripTypeScriptTypes(printed).replace('@ringhold/sdk', import.meta.resolve('@ringhold/sdk'))
+  const recipe = stripTypeScriptTypes(readFileSync('examples/recipes/class-codec.ts', 'utf8'))
+  const code = recipe.replace('@ringhold/sdk', import.meta.resolve('@ringhold/sdk'))
   const { codecKeeping } = await import(`data:text/javascript,${encodeURIComponent(code)}`)
   const cache = client.cache(client.name, { codec: codecKeeping({ ObjectId }) })
   const order = { ids: [new ObjectId('a')], at: new Date(0), note: { $class: ['ObjectId', 'b'] }, none: null }

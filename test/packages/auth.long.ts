@@ -1,19 +1,16 @@
 /** Runs the manual's recipe for Better Auth with the real library. */
-import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import t, { test } from '#tap'
 import { FreshFolder } from './fresh-folder.ts'
-import { writePrintedFile } from './printed-files.ts'
+import { copyRecipe } from './printed-files.ts'
 
 const folder = await FreshFolder.with(t, 'auth')
 
 const resultOf = async (program: string) => JSON.parse(/^\{.*/m.exec(await folder.run(`node ${program}`))?.[0] ?? '')
 
 test('the recipe matches the types of the library', async (t) => {
-  writePrintedFile(folder.path, 'auth-storage.ts')
-  writeFileSync(join(folder.path, 'client.d.ts'), "declare const client: import('@ringhold/sdk').Ringhold")
+  copyRecipe('auth-storage.ts', folder.path)
   const settings = '--strict --skipLibCheck --module nodenext --target es2022'
-  t.equal(await folder.run(`tsc ${settings} client.d.ts auth-storage.ts`), '')
+  t.equal(await folder.run(`tsc ${settings} auth-storage.ts`), '')
 })
 
 test('Better Auth shares sessions, codes and rate limits, and a TTL of 0 deletes a key', async (t) => {
