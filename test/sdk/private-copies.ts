@@ -12,7 +12,7 @@ export function assertPrivateCopies(copies: readonly unknown[], expected: unknow
     assert.ok(!seen.has(value), 'two results share an object')
     assert.ok(Object.isExtensible(value), 'a result is frozen')
     seen.add(value)
-    for (const member of Object.values(value)) visit(member)
+    for (const member of membersOf(value)) visit(member)
   }
   for (const copy of copies) {
     assert.deepEqual(copy, expected)
@@ -21,11 +21,17 @@ export function assertPrivateCopies(copies: readonly unknown[], expected: unknow
   }
 }
 
-/** Changes every object, array and date in a value, as a careless caller might. */
+function membersOf(value: object): unknown[] {
+  if (value instanceof Map) return [...value].flat()
+  return value instanceof Set ? [...value] : Object.values(value)
+}
+
+/** Changes every object, array, map, set and date in a value, as a careless caller might. */
 export function damage(value: unknown): void {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return
-  for (const member of Object.values(value)) damage(member)
+  for (const member of membersOf(value)) damage(member)
   if (value instanceof Date) value.setTime(7)
+  else if (value instanceof Map || value instanceof Set) value.clear()
   else if (Array.isArray(value)) value.unshift('damaged')
   else Object.assign(value, { damaged: true })
 }

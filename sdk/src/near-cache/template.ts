@@ -1,6 +1,6 @@
 /**
  * A template makes private copies of a decoded value, five to thirty times as fast as parsing it again. It covers plain
- * objects, arrays, dates and primitives. Copies share their strings, which are immutable.
+ * objects, arrays, maps, sets, dates and primitives. Copies share their strings, which are immutable.
  */
 import { Buffer } from 'node:buffer'
 import type { Copyable, Fields, Shape, Shapes } from './shapes.ts'
@@ -9,8 +9,10 @@ import type { Copyable, Fields, Shape, Shapes } from './shapes.ts'
 export const templateDepthMax = 64
 /** V8 keeps an object with this many fields as a hash table, which is slower to spread than to parse. */
 export const dictionaryFieldsMin = 128
-/** V8 keeps fields with such names as the elements of a sparse array, which is slower to copy than to parse. */
+/** V8 keeps fields with such names as the elements of a sparse array, which is slower to fill than to parse. */
 const indexName = /^(0|[1-9]\d*)$/
+/** An object with such names is worth a template only if its members take this much heap on average, as rows do. */
+export const indexedMemberBytesMin = 128
 
 /** The sizes on V8's heap, with pointers of 8 bytes. An object and an array include their template. */
 const slotBytes = 8
@@ -87,6 +89,34 @@ class ArrayTemplate implements Copyable {
   }
 }
 
+class MapTemplate implements Copyable {
+  /** The keys and values in turn. */
+  readonly items: Copyable
+
+  constructor(items: Copyable) {
+    this.items = items
+  }
+
+  copy(): Map<unknown, unknown> {
+    const items = this.items.copy() as unknown[]
+    const copy = new Map()
+    for (let at = 0; at < items.length; at += 2) copy.set(items[at], items[at + 1])
+    return copy
+  }
+}
+
+class SetTemplate implements Copyable {
+  readonly members: Copyable
+
+  constructor(members: Copyable) {
+    this.members = members
+  }
+
+  copy(): Set<unknown> {
+    return new Set(this.members.copy() as unknown[])
+  }
+}
+
 class DateTemplate implements Copyable {
   readonly ms: number
 
@@ -107,7 +137,7 @@ export interface Sized {
 
 /**
  * Turns a freshly decoded value into a template, which reuses its objects and arrays. Returns undefined if the value
- * has a member of another kind or a field that is named by an integer, is too deep, or would take more than
+ * has a member of another kind or small fields that are named by integers, is too deep, or would take more than
  * `bytesMax`.
  */
 export function templateOf(value: unknown, shapes: Shapes, bytesMax: number): Sized | undefined {
@@ -163,6 +193,10 @@ class Builder {
     }
     if (Object.getPrototypeOf(value) === Object.prototype)
       return this.#objectOf(value as Record<string, unknown>, depth)
+    if (value instanceof Map || value instanceof Set) {
+      const items = this.#templateOf(value instanceof Map ? [...value].flat() : [...value], depth)
+      return items && (value instanceof Map ? new MapTemplate(items) : new SetTemplate(items))
+    }
     this.bytes += dateBytes
     return value instanceof Date ? new DateTemplate(value.getTime()) : undefined
   }
@@ -170,11 +204,12 @@ class Builder {
   #objectOf(fields: Record<string, unknown>, depth: number): Copyable | undefined {
     const names = Object.keys(fields)
     // Such a name always comes first.
-    if (indexName.test(names[0] ?? '')) return undefined
-    if (names.length >= dictionaryFieldsMin) {
+    const isIndexed = indexName.test(names[0] ?? '')
+    if (isIndexed || names.length >= dictionaryFieldsMin) {
       for (const name of names) this.bytes += dictionaryNameBytes + bytesOf(name)
+      const bytesMin = isIndexed ? this.bytes + arrayBytes + names.length * indexedMemberBytesMin : 0
       const members = this.#templateOf(Object.values(fields), depth)
-      return members && new DictionaryTemplate(names, members)
+      return members && this.bytes >= bytesMin ? new DictionaryTemplate(names, members) : undefined
     }
     const nested: string[] = []
     this.bytes += objectBytes + slotBytes * names.length

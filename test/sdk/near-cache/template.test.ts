@@ -12,7 +12,7 @@ import {
   sharedShapesMax,
 } from '#sdk/near-cache/shapes.js'
 import { readsAfterRefusal, Sightings } from '#sdk/near-cache/sightings.js'
-import { dictionaryFieldsMin, templateDepthMax, templateOf } from '#sdk/near-cache/template.js'
+import { dictionaryFieldsMin, indexedMemberBytesMin, templateDepthMax, templateOf } from '#sdk/near-cache/template.js'
 import { test } from '#tap'
 import { holds } from '../../property.ts'
 import { assertPrivateCopies } from '../private-copies.ts'
@@ -51,7 +51,14 @@ test('a copy equals the decoded value, has its order of fields, and shares no ob
     fc.pre(!hasIndexName(value))
     const names = ['__proto__', ...times(dictionaryFieldsMin, (at) => `name${at}`)]
     const dictionary = Object.fromEntries(names.map((name, at) => [name, at % 100 === 0 ? value : at]))
-    assertPrivateCopies(copiesOf(decoded([value, dictionary]), shapes), decoded([value, dictionary]))
+    const row = { title: 'x'.repeat(indexedMemberBytesMin), value }
+    const byId = { 900000: row, 7: row, 4294967295: row, name: row }
+    const map = new Map([
+      ['key', value],
+      [[[value]], [undefined]],
+    ])
+    const all = [value, dictionary, byId, map, new Set([value, [value], Number.NaN])]
+    assertPrivateCopies(copiesOf(decoded(all), shapes), decoded(all))
   }
   await holds(t, 'by the loop and by compiled code', fc.property(values, isCopied), 100)
 })
@@ -83,8 +90,8 @@ for (const flags of [[], ['--disallow-code-generation-from-strings']]) {
 test('a value with another kind of member, too much depth or too many bytes gets no template', async (t) => {
   const nested = (depth) => (depth === 0 ? 1 : [nested(depth - 1)])
   for (const member of [
-    new Map(),
-    new Set(),
+    new Map([[1, Buffer.alloc(1)]]),
+    new Set([/a/]),
     Buffer.alloc(1),
     new Float32Array(1),
     /a/,
@@ -129,6 +136,7 @@ test('the estimate of a template is close to the heap that it takes', async (t) 
       pairs: () => times(200, (at) => [at % 10, 0.5]),
       dictionary: (n) => Object.fromEntries(times(100, (at) => ['user-' + n + '-' + at, at])),
       'large dictionary': (n) => Object.fromEntries(times(200, (at) => ['user-' + n + '-' + at, at])),
+      'rows by ID': (n) => Object.fromEntries(times(30, (at) => [n + 997 * at, { id: at, title: 'The product ' + n + at, price: 0.5 }])),
       shapes: (n) => times(20, (at) => ({ ['field-' + n + '-' + at]: at })),
       text: (n) => 'Größe ✓ '.repeat(300) + n,
     }

@@ -72,7 +72,7 @@ test('hot values', async (t) => {
     })
 
     await scenario('only a large value that is often read unchanged is kept', async (t, client, plain) => {
-      const values = { tiny: { id: 1 }, map: new Map([[1, padding]]), bytes: Buffer.from(padding) }
+      const values = { tiny: { id: 1 }, pattern: [/a/, padding], bytes: Buffer.from(padding) }
       await plain.setMany(Object.entries({ ...values, rare: rowOf(0), text: padding }))
       for (let round = 0; round < 4; round++) {
         await plain.set('changing', rowOf(round))
