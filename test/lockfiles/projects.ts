@@ -27,6 +27,7 @@ export const npmProjects = {
   examples: { folder: 'examples', workspaces: [sdk] },
   installed: { folder: 'test/packages/installed', workspaces: [sdk, node, cli] },
   installers: { folder: 'test/packages/installers', workspaces: [] },
+  migration: { folder: 'test/packages/migration', workspaces: [sdk] },
   nest: { folder: 'examples/nest', workspaces: [sdk] },
   next: { folder: 'test/packages/next', workspaces: [sdk] },
   'next-site': { folder: 'test/packages/next-site', workspaces: [sdk] },

@@ -20,11 +20,14 @@ export class FreshFolder {
   readonly sdk: string
   /** The URL of one node of the fleet. */
   readonly node: string
+  /** The Redis port of that node. */
+  readonly respPort: number
 
-  private constructor(path: string, sdk: string, node: string) {
+  private constructor(path: string, sdk: string, node: string, respPort: number) {
     this.path = path
     this.sdk = sdk
     this.node = node
+    this.respPort = respPort
   }
 
   /**
@@ -47,7 +50,7 @@ export class FreshFolder {
     const fleet = await RunningFleet.start(join(root, 'cli/bin/ringhold.js'))
     t.teardown(() => fleet.stop())
     const { nodes: [node] = [] } = await fleet.until('ready')
-    return new FreshFolder(path, sdk, node?.url ?? '')
+    return new FreshFolder(path, sdk, node?.url ?? '', node?.respPort ?? 0)
   }
 
   /**

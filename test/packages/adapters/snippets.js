@@ -21,7 +21,8 @@ const assumed = `
   declare const secret: string, token: string, ca: string`
 
 /** Matches the recipes for libraries that are not installed here. Their own tests in test/packages run them. */
-const testedElsewhere = /defineNuxtConfig|useStorage\(|from '(ai'|astro\/|better-auth|nitro'|@opentelemetry\/sdk-node')/
+const testedElsewhere =
+  /defineNuxtConfig|useStorage\(|from '(ai'|astro\/|better-auth|connect-redis'|nitro'|@opentelemetry\/sdk-node')/
 
 function write(path, text) {
   mkdirSync(dirname(path), { recursive: true })
