@@ -1,10 +1,9 @@
 /** Stores the entries of a verified backup file in a fleet. */
 
 import type { Ringhold } from '@ringhold/sdk'
-import { isOnRing, RingholdError } from '@ringhold/sdk/internal/protocol'
+import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type { Context } from '../context.ts'
-import { fetchStats } from '../fleet/node-api.ts'
-import { targetOf } from '../fleet/target.ts'
+import { evictedBetween, statsOfRing } from '../fleet/ring-stats.ts'
 import { type FleetAccess, withClient } from '../fleet/with-cache.ts'
 import { messageOf } from '../output/advice.ts'
 import { countText, durationText, plural, secondsText } from '../output/format.ts'
@@ -75,7 +74,7 @@ export async function loadBackup(context: Context, backup: BackupReader, options
   const warnings: string[] = []
   if (ageMs < -1_000) warnings.push(`the backup is dated ${ageText(-ageMs)} ahead of this machine's clock`)
   const load = async (client: Ringhold) => {
-    const evictedBefore = await evictionsOf(client, options.fleet)
+    const before = await statsOfRing(client, options.fleet)
     const pipeline = new Pipeline(context.convergenceTimeoutMs)
     const store = storeWith(client, pipeline, counts, { ifAbsent: !options.overwrite })
     try {
@@ -93,7 +92,7 @@ export async function loadBackup(context: Context, backup: BackupReader, options
         `the restore stopped after ${countText(done())} of ${plural(entries, 'entry', 'entries')}`,
       )
     }
-    const evicted = (await evictionsOf(client, options.fleet)) - evictedBefore
+    const evicted = evictedBetween(before.nodes, (await statsOfRing(client, options.fleet)).nodes) ?? 0
     if (evicted > 0)
       warnings.push(`the nodes evicted ${plural(evicted, 'entry', 'entries')} meanwhile, because their memory is full`)
   }
@@ -153,17 +152,6 @@ function selectedCaches({ caches, path }: BackupReader, wanted: readonly string[
   const names = [...caches.keys()].sort().slice(0, reportedMax).join(', ') + (caches.size > reportedMax ? ', …' : '')
   const detail = `${JSON.stringify(path)} has no entries of the cache "${missing}"; its caches are: ${names || 'none'}`
   throw new RingholdError('RINGHOLD_BAD_OPTION', { detail })
-}
-
-/** Returns the sum of the nodes' eviction counters, or NaN if a node does not respond. */
-async function evictionsOf({ topology }: Ringhold, { requestOptions }: FleetAccess): Promise<number> {
-  const members = topology?.members.filter(({ status }) => isOnRing(status)) ?? []
-  return Promise.all(
-    members.map((member) => fetchStats(targetOf(member, topology, requestOptions), requestOptions)),
-  ).then(
-    (nodes) => nodes.reduce((sum, { evictions }) => sum + evictions, 0),
-    () => Number.NaN,
-  )
 }
 
 /** Formats a duration in whole seconds. */

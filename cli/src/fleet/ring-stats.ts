@@ -1,7 +1,7 @@
 /** Reads the statistics of the nodes on a client's ring, to learn whether a command's writes have caused evictions. */
 import type { Ringhold } from '@ringhold/sdk'
 import { isOnRing } from '@ringhold/sdk/internal/protocol'
-import { fetchStats, type NodeStats } from './node-api.ts'
+import { fetchJson, type NodeStats } from './node-api.ts'
 import { targetOf } from './target.ts'
 import type { FleetAccess } from './with-cache.ts'
 
@@ -14,18 +14,19 @@ export type RingStats = ReadonlyMap<string, TimedStats | undefined>
 const roundingMs = 50
 const drift = 0.001
 
-/** `cache` is a cache that the statistics must include. `failure` is the first error of a node. */
+/** `cache` is the one cache to list, even if it is empty. `failure` is the first error of a node. */
 export async function statsOfRing(
   { topology }: Ringhold,
   { requestOptions }: FleetAccess,
   cache?: string,
 ): Promise<{ nodes: RingStats; failure: unknown }> {
+  const path = cache === undefined ? '/v1/stats' : `/v1/stats?cache=${cache}`
   let failure: unknown
   const members = topology?.members.filter(({ status }) => isOnRing(status)) ?? []
   const nodes = members.map(async (member) => {
     const sentAt = performance.now()
     try {
-      const stats = await fetchStats(targetOf(member, topology, requestOptions), requestOptions, cache)
+      const stats = await fetchJson<NodeStats>(targetOf(member, topology, requestOptions), path, requestOptions)
       return [member.name, { ...stats, sentAt, receivedAt: performance.now() }] as const
     } catch (error) {
       failure ??= error
