@@ -117,7 +117,7 @@ async function checkCliFiles(t: Test, folder: string): Promise<void> {
     t.match(stdout, /^\d+\.\d+\.\d+\n$/, path)
   }
   const files = await readdir(join(folder, 'node_modules/@ringhold/cli/dist'))
-  for (const file of ['ringhold.js.map', 'LICENSES.txt']) t.ok(files.includes(file), file)
+  for (const file of ['ringhold.js.map', 'ringhold-redis.js', 'LICENSES.txt']) t.ok(files.includes(file), file)
 }
 
 /** Checks that the README's example prints what it says, in a folder where the SDK is installed. */

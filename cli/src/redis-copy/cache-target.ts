@@ -5,7 +5,7 @@ import { collectionTypeOf, collectionTypes, type Version } from '@ringhold/sdk/i
 import type { Pipeline } from '../backup/pipeline.ts'
 import type { CacheLayout } from './cache-layout.ts'
 import { type CopyTarget, copyAttemptsMax, keptChanging, type OwnWrite, type WriteOutcome } from './copier.ts'
-import { GroupEditor, groupSizeError } from './group-editor.ts'
+import { GroupEditor, groupSizeError, hasUnknownOutcome } from './group-editor.ts'
 import { isSameValue, type KeyValue, parsedJsonOf } from './key-content.ts'
 
 const jsonType = 'application/json'
@@ -50,19 +50,19 @@ export class CacheTarget implements CopyTarget {
     if (group !== undefined) return this.#groups.add(group, name, value, expiresAt)
     const key = layout.keyOf(name)
     const entry = { value: value.value, contentType: this.#contentTypeOf(value), expiresAt }
-    let attempts = 0
-    const result = await retries.retrying(() => {
-      attempts++
-      return cache.importEntry(key, entry, ifAbsent)
-    })
+    let mayBeWritten = false
+    const noteFailure = (error: unknown) => {
+      mayBeWritten ||= hasUnknownOutcome(error)
+      throw error
+    }
+    const result = await retries.retrying(() => cache.importEntry(key, entry, ifAbsent).catch(noteFailure))
     if (result?.stored) return this.#writeOf(key, value, result.version)
-    if (result === undefined && attempts === 1) return 'gone'
+    if (result === undefined && !mayBeWritten) return 'gone'
     const found = await this.#find(key, value)
     if (found === undefined) return 'again'
     // The SDK reads JSON and text with the same bytes as different values.
     if (!found.hasValue || (found.contentType === jsonType) !== (entry.contentType === jsonType)) return 'kept'
-    // An attempt that has failed may have been executed.
-    return attempts > 1 ? this.#writeOf(key, value, found.version) : 'identical'
+    return mayBeWritten ? this.#writeOf(key, value, found.version) : 'identical'
   }
 
   #contentTypeOf({ type, value }: KeyValue): string {

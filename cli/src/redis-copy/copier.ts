@@ -21,6 +21,12 @@ export const copyAttemptsMax = 12
  * is repeated with twice the margin.
  */
 export const ttlMarginMs = 250
+/**
+ * Repeated writes would add to the load of a slow target. After a late write, the next keys therefore start with a
+ * larger margin: up to this time, and up to this share of their TTL.
+ */
+const startMarginMsMax = 2_000
+const startMarginShare = 0.01
 /** A TTL that has grown by up to this much counts as unchanged, so that a key which is touched all the time is copied. */
 const extensionMsMax = 1_000
 /** The allowance for the rounding of TTLs and clocks to milliseconds. */
@@ -73,6 +79,8 @@ export class Copier {
   readonly #options: CopierOptions
   readonly #largeCopies = new Semaphore(largeCopiesMax)
   #running = 0
+  #startMarginMs = ttlMarginMs
+  #failure: { readonly error: unknown } | undefined
   #stopped: PromiseWithResolvers<void> | undefined
 
   constructor(options: CopierOptions) {
@@ -86,8 +94,9 @@ export class Copier {
       if ((await this.#copy(name, first, false)) === 'large')
         await this.#largeCopies.run(() => this.#copy(name, undefined, true))
     } catch (error) {
-      if (!isKeyError(error)) throw error
-      this.#options.tally.fail(name, error)
+      if (isKeyError(error)) return this.#options.tally.fail(name, error)
+      this.#failure ??= { error }
+      throw error
     } finally {
       if (--this.#running === 0) this.#stopped?.resolve()
     }
@@ -98,6 +107,11 @@ export class Copier {
     this.#stopped ??= Promise.withResolvers()
     if (this.#running === 0) this.#stopped.resolve()
     return this.#stopped.promise
+  }
+
+  /** Throws the first error that has ended the copy of a key, and concerns more than that key. */
+  throwIfFailed(): void {
+    if (this.#failure) throw this.#failure.error
   }
 
   async #copy(name: Buffer, first: Reading, allowsLarge: boolean): Promise<'large' | undefined> {
@@ -115,6 +129,8 @@ export class Copier {
         return void tally.addCopy(newName, content)
       }
       const sentAt = Date.now()
+      const affordableMs = Math.floor(((content.expiresAt ?? sentAt) - sentAt) * startMarginShare)
+      marginMs = Math.max(marginMs, Math.min(this.#startMarginMs, affordableMs))
       const expiresAt = content.expiresAt === undefined ? undefined : content.expiresAt - marginMs
       const write = await target.add(newName, content, expiresAt)
       if (write === 'again') continue
@@ -131,7 +147,9 @@ export class Copier {
       const same = isContent(current) && isSameValue(content, current) ? current : undefined
       if (same && !isLate && isSameExpiry(content, same)) return void tally.addCopy(newName, content)
       await write.remove(same === undefined)
-      if (isLate) marginMs *= 2
+      if (!isLate) continue
+      marginMs *= 2
+      this.#startMarginMs = Math.max(this.#startMarginMs, Math.min(marginMs, startMarginMsMax))
     }
     throw keptChanging(`the key changed during each of ${copyAttemptsMax} attempts to copy it`)
   }

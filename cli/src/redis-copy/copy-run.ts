@@ -122,6 +122,7 @@ export async function copyKeys({ context, options, prefix, tally }: CopyRun, job
     await withProgress(context, { label, state: job.progress }, () =>
       job.feed(copier, stop.signal).finally(() => copier.stop()),
     )
+    copier.throwIfFailed()
   } catch (error) {
     if (!(error instanceof RingholdError && (error.retryable || error.code === 'RINGHOLD_INCOMPLETE'))) throw error
     const detail = `${outcome('stopped')}: ${error.facts.detail ?? error.code}`

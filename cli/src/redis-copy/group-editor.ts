@@ -84,15 +84,17 @@ export class GroupEditor {
     if (shiftsOthers) next.expiresAt = expiresAt - ttlMarginMs
     const ifVersion = entry && (isKept ? [entry.version, keepExpiryVersion] : entry.version)
     const sentAt = Date.now()
-    const written = await this.#cache
-      .importEntry(key, next, ifVersion ? { ifVersion } : { ifAbsent: true })
-      .catch((error) => {
+    let isStored = false
+    try {
+      isStored =
+        (await this.#cache.importEntry(key, next, ifVersion ? { ifVersion } : { ifAbsent: true }))?.stored ?? false
+      if (isStored && shiftsOthers) await this.#shorten(key, Date.now() - sentAt - ttlMarginMs)
+      return isStored ? results : undefined
+    } catch (error) {
+      if (isStored || hasUnknownOutcome(error))
         for (const [at, edit] of edits.entries()) edit.mayBeWritten ||= results[at] === 'done'
-        throw error
-      })
-    if (!written?.stored) return undefined
-    if (shiftsOthers) await this.#shorten(key, Date.now() - sentAt - ttlMarginMs)
-    return results
+      throw error
+    }
   }
 
   #plan(group: StoredGroup, edits: readonly Edit[], now: number) {
@@ -146,6 +148,11 @@ export class GroupEditor {
     for (let attempt = 0, ms = lateMs; ms > 0 && attempt < copyAttemptsMax; attempt++)
       ms = await this.#retries.retrying(() => tryShorten(ms))
   }
+}
+
+/** Returns whether a write that has failed with this error may have been executed. */
+export function hasUnknownOutcome(error: unknown): boolean {
+  return !(error instanceof RingholdError && error.executed === 'no')
 }
 
 export function storedGroupOf(entry: ExportedEntry | undefined, now: number): StoredGroup {

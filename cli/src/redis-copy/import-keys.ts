@@ -49,8 +49,12 @@ export async function importKeys(run: CopyRun): Promise<CopyFindings> {
   const target = new CacheTarget({ cache, layout, retries, marksJson: options.values === 'json' })
   await copyKeys(run, { direction: 'import', source, target, progress: () => [scanned, total], feed })
   if (tally.keys === 0) context.warn(unmatchedPrefixWarning(options.prefix))
-  if (options.dryRun) return { evicted: 0, memory: memoryOf(run), warnings }
-  return { evicted: evictedBetween(nodes, (await statsOfRing(client, context)).nodes) ?? null, warnings }
+  if (!options.dryRun)
+    return { evicted: evictedBetween(nodes, (await statsOfRing(client, context)).nodes) ?? null, warnings }
+  const memory = memoryOf(run)
+  if (memory.neededBytes > memory.freeBytes)
+    warnings.push('the fleet has too little free memory, and would evict entries')
+  return { evicted: 0, memory, warnings }
 }
 
 const valuesAdvice =

@@ -2,6 +2,7 @@
  * One connection to one Redis server. It never reconnects, because a server that has restarted or failed over may have
  * other keys, and would continue a scan at the wrong place.
  */
+import { isAscii } from 'node:buffer'
 import { isIP } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/internal/protocol'
 import type * as RedisClient from '../redis-client.ts'
@@ -17,6 +18,7 @@ export interface RedisTimeouts {
 }
 
 const tickMs = 100
+const shortWordBytes = 1_024
 const runAgain = 'Check Redis, and run the command again.'
 
 export class RedisConnection {
@@ -72,7 +74,7 @@ export class RedisConnection {
   /** Sends a command. Its strings come back as bytes. Rejects with RINGHOLD_INCOMPLETE, also for an error reply. */
   send<Reply>(words: readonly (string | Buffer)[]): Promise<Reply> {
     this.#pending++
-    return this.#client.sendCommand(words).then(this.#onReply, this.#onFailure) as Promise<Reply>
+    return this.#client.sendCommand(words.map(asTextIfAscii)).then(this.#onReply, this.#onFailure) as Promise<Reply>
   }
 
   /** Returns the error reply with which `send` has rejected, or undefined for any other error. */
@@ -176,6 +178,11 @@ export class RedisConnection {
       cause,
     })
   }
+}
+
+/** The library writes adjacent strings to the socket as one chunk, but each buffer as its own, which is much slower. */
+function asTextIfAscii(word: string | Buffer): string | Buffer {
+  return typeof word !== 'string' && word.length <= shortWordBytes && isAscii(word) ? word.toString('latin1') : word
 }
 
 function reasonOf(error: unknown): string {

@@ -139,6 +139,7 @@ test('a collection that is far too large is not read', async (t) => {
 test('the import fails if the fleet has evicted entries', async (t) => {
   const { run, redis, url } = await startEnds(t, { config: { memoryBytesMax: 16 * 2 ** 20 } })
   await redis.send('EVAL', `for at = 1, 2400 do redis.call('SET', at, string.rep('x', 10000)) end`, '0')
+  t.match(await run('import', url, '--dry-run'), { code: 0, stderr: 'too little free memory' })
   t.match(await run('import', url), { code: 1, stderr: /^The fleet evicted [\d,]+ entries meanwhile/ })
 })
 

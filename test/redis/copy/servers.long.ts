@@ -12,6 +12,8 @@ import { called, fleetPorts, ringhold, stateFolder } from '../../cli/ringhold.ts
 import { replicated, startNodes } from '../servers.ts'
 import { atCommand, cliOf, connectTo, setsOf, startEnds, startProxy, startServer, urlOf } from './ends.ts'
 
+const bin = join(import.meta.dirname, '../../../cli/bin/ringhold.js')
+
 test('the primaries of a cluster are found, and a moving slot fails the import', async (t) => {
   const { run, json, port, client } = await startEnds(t)
   const busPorts = await freePorts(3)
@@ -132,13 +134,23 @@ test('Ctrl-C finishes the checks, and a second run completes the copy', async (t
     }
     const words = [direction, urlOf(await startProxy(t, server.port, staging)), '--seeds', node.clientUrl]
     if (direction === 'import') words.push('--values', 'text')
-    const child = spawn(process.execPath, [join(import.meta.dirname, '../../../cli/bin/ringhold.js'), ...words])
+    const child = spawn(process.execPath, [bin, ...words])
     const [stderr, [code]] = await Promise.all([text(child.stderr), once(child, 'exit')])
     t.match({ code, stderr }, { code: 1, stderr: /was interrupted after .* has checked all its writes/ })
     t.equal(await target.send('DBSIZE'), ':0', `the ${direction} has removed the keys that were deleted`)
     await source.pipeline(setsOf(3_000))
     t.match(await json(direction, url), { code: 0, copied: 3_000 })
   }
+})
+
+test('a second Ctrl-C ends the command at once, and says that writes are unchecked', async (t) => {
+  const { redis, server, node } = await startEnds(t)
+  await redis.send('SET', 'a', 'x')
+  const interrupt = () => until(() => !child.kill('SIGINT'), 'the command has ended', { everyMs: 100 })
+  const url = urlOf(await startProxy(t, server.port, { before: atCommand('EVAL_RO', 2, interrupt) }))
+  const child = spawn(process.execPath, [bin, 'import', url, '--values', 'text', '--seeds', node.clientUrl])
+  const [stderr, [code]] = await Promise.all([text(child.stderr), once(child, 'exit')])
+  t.match({ code, stderr }, { code: 1, stderr: /its last writes are unchecked.*empty the target/ })
 })
 
 test('a node that crashes midway costs no key', async (t) => {
