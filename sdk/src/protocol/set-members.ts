@@ -52,7 +52,15 @@ export function storedMembersOf(type: CollectionType, value: unknown): Uint8Arra
     const rule = `a ${type.noun} must be a ${className} with 1 to ${hashFieldsMax} members`
     throw bad(`${rule}; to remove all members, delete the key`)
   }
-  const members = given.map(([name, score]) => memberOf(name, isSet ? 0 : score)).sort(compare)
+  return storedMemberListOf(
+    type,
+    given.map(([name, score]) => memberOf(name, isSet ? 0 : score)),
+  )
+}
+
+/** Encodes distinct members, which it sorts in place. */
+export function storedMemberListOf(type: CollectionType, members: Member[]): Uint8Array {
+  members.sort(compare)
   const stored = Buffer.alloc(
     members.reduce((sum, { bytes }) => sum + hashItemHeadBytes + bytes.length + type.tailBytes, 0),
   )
@@ -60,7 +68,7 @@ export function storedMembersOf(type: CollectionType, value: unknown): Uint8Arra
   for (const { bytes, score } of members) {
     at = stored.writeUInt32LE(bytes.length, at)
     at += bytes.copy(stored, at)
-    if (!isSet) at = stored.writeDoubleLE(score, at)
+    if (type.name === 'zset') at = stored.writeDoubleLE(score, at)
   }
   return stored
 }
