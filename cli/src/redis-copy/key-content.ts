@@ -5,12 +5,11 @@ import {
   type CollectionType,
   collectionTypes,
   nameBytesOf,
-  nameOf,
   RingholdError,
   readHashFields,
   readMembers,
-  storedCollectionOf,
   storedFieldsOf,
+  storedMemberListOf,
 } from '@ringhold/sdk/internal/protocol'
 
 export type RedisType = 'string' | CollectionType['name']
@@ -39,13 +38,20 @@ export function isContent(reading: KeyContent | LeftOut | 'large' | undefined): 
 /** Returns the stored form of the reply to `HGETALL`, `SMEMBERS` or `ZRANGE … WITHSCORES`. */
 export function storedFormOf(type: CollectionType, reply: readonly Buffer[]): Uint8Array {
   if (type.name === 'hash') return storedFieldsOf(reply)
-  const textOf = (member: Buffer) => nameOf(member, 0, member.length)
-  if (type.name === 'set') return storedCollectionOf(type, new Set(reply.map(textOf)))
-  const scores = new Map<string, number>()
-  // Adding 0 turns -0 into 0, as the Redis port does.
-  for (let at = 0; at < reply.length; at += 2)
-    scores.set(textOf(reply[at] as Buffer), parseDouble(String(reply[at + 1])) + 0)
-  return storedCollectionOf(type, scores)
+  if (type.name === 'set') {
+    // Strings sort much faster than buffers, and in the same order if each byte is a character.
+    const sorted = reply.map((member) => member.toString('latin1')).sort()
+    return storedMemberListOf(
+      type,
+      sorted.map((member) => ({ bytes: Buffer.from(member, 'latin1'), score: 0 })),
+    )
+  }
+  const members = Array.from({ length: reply.length / 2 }, (_, at) => ({
+    bytes: reply[2 * at] as Buffer,
+    // Adding 0 turns -0 into 0, as the Redis port does.
+    score: parseDouble(String(reply[2 * at + 1])) + 0,
+  }))
+  return storedMemberListOf(type, members)
 }
 
 /** Returns the arguments that follow the key in `SET`, `HSET`, `SADD` or `ZADD`. Throws for a corrupt collection. */
