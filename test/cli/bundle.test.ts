@@ -40,6 +40,12 @@ test('the command starts without its compiled modules and without the code of an
   t.strictSame(ran, { code: 0, stdout: `${version}\n`, stderr: '' })
 })
 
+test('the bundle leaves out the Redis client, and a static import of node:tls, which slow down every start', async (t) => {
+  const bundle = read('dist/ringhold.js')
+  t.ok(bundle.includes('"./ringhold-redis.js"'))
+  t.notOk(/from\s*"node:tls"/.test(bundle))
+})
+
 test('a stack trace names the functions, and with source maps also the lines of the source', async (t) => {
   const fault = preloadOf("JSON.parse = () => { throw new Error('planted') }")
   const { stderr } = await node([fault, bin, '--version'])

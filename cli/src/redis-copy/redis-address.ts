@@ -1,6 +1,6 @@
 /** Reads the URL of a Redis database and its TLS files. No error quotes the URL, because it may hold a password. */
 import { readFileSync } from 'node:fs'
-import { createSecureContext, type SecureContext } from 'node:tls'
+import type { SecureContext } from 'node:tls'
 import { decodeText } from '@ringhold/cache-node/internal/settings'
 import { RingholdError } from '@ringhold/sdk/internal/protocol'
 
@@ -64,7 +64,8 @@ function secureContextOf({ redisCa, redisCert, redisKey }: RedisTlsFiles): Secur
   const pems = { ca: pemOf('--redis-ca', redisCa), cert: pemOf('--redis-cert', redisCert) }
   const key = pemOf('--redis-key', redisKey)
   try {
-    return createSecureContext({ ...pems, key })
+    // The bundle would run a static import for every command, and importing node:tls reads all root certificates.
+    return process.getBuiltinModule('node:tls').createSecureContext({ ...pems, key })
   } catch (error) {
     throw badOption(`the files of --redis-cert and --redis-key are unusable (${(error as NodeJS.ErrnoException).code})`)
   }
