@@ -149,6 +149,9 @@ test('two processes under load move their sessions and back, and every login and
   await follow('Move sessions')
   await deploy('both', 'ringhold')
   await checkAllLogouts('in Ringhold')
+  // The guide allows this return without a copy.
+  await deploy('both', 'redis')
+  await deploy('both', 'ringhold')
   await deploy('ringhold')
 
   await deploy('both', 'ringhold')
