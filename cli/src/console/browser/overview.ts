@@ -59,7 +59,7 @@ const figures: readonly (readonly [title: string, of: (fleet: FleetSnapshot) => 
     'Hit ratio',
     ({ nodes }) => {
       const ratio = hitRatioOf(nodes)
-      return [ratioText(ratio), ratio === undefined ? 'no reads' : 'of reads']
+      return [ratioText(ratio), ratio === undefined ? 'no plain reads' : 'of plain reads']
     },
   ],
   ['Keys', ({ nodes }) => [countText(metricSumOf(nodes, ({ entries }) => entries)), 'in all caches']],
