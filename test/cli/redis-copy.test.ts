@@ -4,7 +4,9 @@ import { evictedBetween } from '#cli/fleet/ring-stats.js'
 import { CacheLayout } from '#cli/redis-copy/cache-layout.js'
 import { CacheSource } from '#cli/redis-copy/cache-source.js'
 import { CacheTarget } from '#cli/redis-copy/cache-target.js'
+import { Copier, ttlMarginMs } from '#cli/redis-copy/copier.js'
 import { redisAddressOf } from '#cli/redis-copy/redis-address.js'
+import { CopyTally } from '#cli/redis-copy/tally.js'
 import { Ringhold } from '#sdk/index.js'
 import { RingholdError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.ts'
@@ -89,6 +91,26 @@ for (const groups of [false, true])
     t.equal(await target.add(name, value, undefined), 'identical')
     if (typeof own === 'object') await own.remove(false)
     t.equal(await source.read(name), undefined)
+  })
+
+for (const groups of [false, true])
+  test(`a key that is touched just before its expiry is copied, ${groups ? 'in' : 'outside'} a group`, async (t) => {
+    const { target, source: cache } = await endsOf(t, groups, (write) => write)
+    const copy = async (laterTtlMs: number | undefined) => {
+      const ttls = [ttlMarginMs]
+      const startedAt = Date.now()
+      const read = async () => {
+        const ttlMs = ttls.pop() ?? laterTtlMs
+        return ttlMs === undefined ? undefined : { ...value, expiresAt: startedAt + ttlMs, readMs: 0 }
+      }
+      const tally = new CopyTally()
+      await new Copier({ source: { read }, target, tally, rename: () => name, isDryRun: false }).copy(name)
+      return tally.counts
+    }
+    t.match(await copy(undefined), { keys: 1, gone: 1 }, 'a key that has expired')
+    t.match(await copy(ttlMarginMs), { keys: 1, gone: 1 }, 'a key that is about to expire')
+    t.match(await copy(600_000), { keys: 1, copied: 1 })
+    t.match(await cache.read(name), { type: 'string' })
   })
 
 test("a slow write that extends a group does not lengthen the TTLs of the group's other keys", async (t) => {

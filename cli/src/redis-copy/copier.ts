@@ -134,6 +134,11 @@ export class Copier {
       const expiresAt = content.expiresAt === undefined ? undefined : content.expiresAt - marginMs
       const write = await target.add(newName, content, expiresAt)
       if (write === 'again') continue
+      if (write === 'gone') {
+        // The TTL was too short for a write, but the application may have extended it since the read.
+        const current = await source.read(name, allowsLarge)
+        if (current !== undefined && !(isContent(current) && isSameExpiry(content, current))) continue
+      }
       if (typeof write === 'string') return void tally.count(write)
       const isLate = expiresAt !== undefined && Date.now() - sentAt >= marginMs
       let current: Reading
