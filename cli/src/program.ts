@@ -179,8 +179,10 @@ function usageCodeOf(error: CommanderError, terminal: Terminal): ExitCode {
     .replace(/\.$/, '')
     // Commander lists surplus arguments, which may be a password or a value.
     .replace(/^(too many arguments.*? but got \d+):.*/s, '$1')
-    // Commander quotes an unknown command or option, which may be a URL.
-    .replace(/(?<='[^'\s]*)\w+:\/\/[^']*/g, withoutCredentials)
+    // The value of an unknown option may be a password.
+    .replace(/^(unknown option '--[\w-]+=).*'/, "$1***'")
+    // Commander quotes an unknown command or an invalid value, which may be a URL with a quote in its password.
+    .replace(/(?<='[^'\s]*)\w+:\/\/(?:\S*@)?[^']*/g, withoutCredentials)
   terminal.stderr.write(
     `ringhold: RINGHOLD_BAD_OPTION: ${detail}. Run "ringhold --help" to list the commands and options.\n`,
   )

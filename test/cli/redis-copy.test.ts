@@ -36,6 +36,9 @@ test('a bad URL or TLS file is a usage error that shows no password', async (t) 
     ['rediss://:secret@127.0.0.1:1', '--redis-ca', 'secret'],
     ['rediss://:secret@127.0.0.1:1', '--redis-key', import.meta.filename],
     ['redis://127.0.0.1:1', 'secret'],
+    ['redis://127.0.0.1:1', '--redis-password=secret'],
+    ['redis://127.0.0.1:1', "--redis-password=it's secret"],
+    ['--values', "redis://:it's-secret@127.0.0.1:1"],
   ]
   for (const words of rows) {
     const { code, stderr } = await called(['import', ...words], {})
