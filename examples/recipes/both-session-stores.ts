@@ -24,6 +24,7 @@ interface Side {
 }
 
 export interface BothStoresOptions {
+  /** A store of connect-redis 9 or later. */
   readonly redis: RedisStore
   /** The result of `sessionStore`, for a client without `failOpen` and without a near cache. */
   readonly ringhold: SessionStore

@@ -23,7 +23,10 @@ const omissions: Readonly<Record<string, { one: string; many: string; isData?: t
   group: { one: 'group in a cache that does not group', many: 'groups in a cache that does not group', isData: true },
 }
 
-export function copyReportOf(direction: Direction, result: CopyResult): Report {
+const emptySourceWarning = 'the source has no keys to copy. Check the URL and its database, --cache and --prefix.'
+
+export function copyReportOf(direction: Direction, copied: CopyResult): Report {
+  const result = copied.keys === 0 ? { ...copied, warnings: [...copied.warnings, emptySourceWarning] } : copied
   const problems = problemsOf(direction, result)
   const note = [...result.warnings.map((warning) => `warning: ${warning}`), ...problems].join('\n')
   return {
@@ -55,6 +58,7 @@ function detailsOf(direction: Direction, result: CopyResult): string[] {
     identical > 0 && `${target} already had ${plural(identical, 'key')} with the same value.`,
     kept > 0 &&
       `${target} already had ${plural(kept, 'key')} with another value, which ${kept === 1 ? 'was' : 'were'} kept.`,
+    kept > 0 && `To replace the keys of an earlier ${direction}, empty the target first.`,
     gone > 0 && `${plural(gone, 'key')} expired or ${gone === 1 ? 'was' : 'were'} deleted meanwhile.`,
     ...leftOut.map((keys) => leftOutLine(direction, keys)),
     tagged && `The tags of ${plural(tagged, 'entry', 'entries')} are lost, because Redis has no tags.`,

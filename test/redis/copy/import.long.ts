@@ -17,6 +17,12 @@ test('the cache follows from the database, unless --cache names one', async (t) 
   t.match(await run('import', urlOf(server.port, 32)), { code: 2, stderr: 'name one with --cache' })
 })
 
+test('a source without keys gives a warning, because it may be the wrong one', async (t) => {
+  const { run, url } = await startEnds(t)
+  for (const command of ['import', 'export'])
+    t.match(await run(command, url), { code: 0, stderr: /^warning: the source has no keys to copy/ })
+})
+
 test('keys of other types are named by prefix, and binary keys are copied', async (t) => {
   const { run, redis, port, url } = await startEnds(t)
   const serialized = '\xac\xed\0\x05t\0\x06'
