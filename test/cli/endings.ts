@@ -14,6 +14,7 @@ import { StateFolder } from '#cli/local-fleet/state-folder.js'
 import { freePorts } from '#support/free-ports.ts'
 import { until } from '#support/until.ts'
 import type { Test } from '#tap'
+import { connectTo, startServer } from '../redis/copy/ends.ts'
 import { called, type FleetUnderTest, fleetPorts, stateFolder } from './ringhold.ts'
 
 /** The command line that starts the CLI. */
@@ -45,7 +46,10 @@ interface Row {
 
 const isAbsent = ['get k', /KEY_NOT_FOUND/] as const
 
-/** The rows run in this order on a fleet that starts with one node. FILE is a path in the working directory. */
+/**
+ * The rows run in this order on a fleet that starts with one node. FILE is a path in the working directory, and REDIS
+ * is the URL of a server that has the key `k`.
+ */
 const table: Readonly<Record<string, Row>> = {
   up: { words: '--nodes 1 --no-console --no-resp --data FILE', writes: 'file', failing: '--data FILE/absent' },
   console: { prints: /Console: http/, failing: '--port 0' },
@@ -76,6 +80,8 @@ const table: Readonly<Record<string, Row>> = {
   backup: { words: 'FILE', before: ['set k NAME'], proof: ['restore FILE --overwrite', /Restored [1-9]/] },
   restore: { words: 'FILE', before: ['set k NAME', 'backup FILE', 'del k'], proof: ['get k', /^NAME$/] },
   dump: { before: ['fill 50'], prints: /"key:50"/ },
+  import: { words: 'REDIS --cache NAME', prints: /Imported 1 of 1/, proof: ['get k --cache NAME', /^NAME$/] },
+  export: { words: 'REDIS --cache NAME', before: ['set other v --cache NAME'], prints: /Exported 1 of 1/ },
   publish: { words: 'NAME m', prints: /receiver/ },
   subscribe: { words: 'NAME --count 1', prints: /^m\n$/ },
   token: { words: 'shop read --file FILE', prints: /^rh_/, writes: 'file', failing: 'shop fly', needsStdout: true },
@@ -203,10 +209,17 @@ class Scene {
     const { port, peerPort } = command === 'up' || command === 'console' ? await fleetPorts() : { port: 0, peerPort: 0 }
     this.#port = port
     const ports = { up: `--port ${port} --peer-port ${peerPort}`, console: `--port ${port}` }[command] ?? ''
-    const [program = '', ...words] = [...wrapper, ...cli, ...this.words(`${command} ${ports} ${line}`)]
+    const given = line.includes('REDIS') ? line.replace('REDIS', await this.#startRedis()) : line
+    const [program = '', ...words] = [...wrapper, ...cli, ...this.words(`${command} ${ports} ${given}`)]
     const child = spawn(program, words, { env: { ...this.#env, RINGHOLD_STATE_DIR: state } })
     this.#t.teardown(() => child.kill('SIGKILL'))
     return watched(child)
+  }
+
+  async #startRedis(): Promise<string> {
+    const { port, url } = await startServer(this.#t)
+    await (await connectTo(this.#t, port)).send('SET', 'k', this.name)
+    return url
   }
 
   writeBackup(): void {

@@ -102,7 +102,6 @@ test('the manual has the formula and the examples that the node computes', async
     `${factor} × \`RINGHOLD_MEMORY\` + ${text(fixedBytes)} + ${connectionBytes / 1_024} KiB per client connection`,
     `(${tlsConnectionBytes / 1_024} KiB with TLS)`,
   ]
-  for (const term of terms) t.ok(textOf('docs/production.md').includes(term), `production.md: ${term}`)
   const lines = [
     ...terms,
     `It leaves ${text(formula.autoConnectionsBytes)} for`,
