@@ -45,6 +45,7 @@ import { defaultSeed } from './fleet/seeds.ts'
 import { home } from './home.ts'
 import { escaping } from './output/escaping.ts'
 import { errorLine, type Terminal } from './output/report.ts'
+import { withoutSecrets } from './output/secrets.ts'
 import { OutputEnded } from './output/terminal.ts'
 import { warnOfRepeatedOptions } from './repeated-options.ts'
 
@@ -88,10 +89,10 @@ export async function run(words: readonly string[], streams: Terminal, env: Node
     })
     return shell.exitCode
   } catch (error) {
-    if (error instanceof CommanderError) return usageCodeOf(error, terminal)
+    if (error instanceof CommanderError) return usageCodeOf(error, words, terminal)
     // Writing to stdout has failed. The stream's error listener in process-terminal.ts sets the exit code if necessary.
     if (error instanceof OutputEnded) return exitCodes.ok
-    terminal.stderr.write(errorLine(error))
+    terminal.stderr.write(withoutSecrets(errorLine(error), words))
     return exitCodeOf(error)
   }
 }
@@ -169,11 +170,11 @@ function addGroup(program: Command, heading: string, commands: readonly AddComma
   for (const add of commands) add(program, shell)
 }
 
-function usageCodeOf(error: CommanderError, terminal: Terminal): ExitCode {
+function usageCodeOf(error: CommanderError, words: readonly string[], terminal: Terminal): ExitCode {
   if (error.exitCode === 0) return exitCodes.ok
   // When no command is given, Commander has already printed the help on stderr, so no error line is needed.
   if (error.code === 'commander.help') return exitCodes.usage
-  const detail = error.message
+  const detail = withoutSecrets(error.message, words)
     .replace(/^error: /, '')
     .replace(/\s*\n\s*/g, ' ')
     .replace(/\.$/, '')

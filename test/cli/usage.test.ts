@@ -1,5 +1,6 @@
 import { createServer } from 'node:net'
 import { test } from '#tap'
+import { sharedFleet } from '../integration/in-process-fleet.ts'
 import { called, fleetPorts, type Ran, ringhold, stateFolder } from './ringhold.ts'
 
 test('an invalid command line gives exit code 2 and a one-line error', async (t) => {
@@ -35,6 +36,25 @@ test('an invalid command line gives exit code 2 and a one-line error', async (t)
     t.match({ code, stdout, stderr }, { code: 2, stdout: '', stderr: message }, words.join(' '))
     t.match(stderr, /^ringhold: RINGHOLD_\w+: [^\n]+\n$/, 'one line')
   }
+})
+
+test('an error that repeats an argument masks its credentials', async (t) => {
+  const [node] = await sharedFleet(1)
+  const env = { RINGHOLD_NODES: node?.clientUrl, RINGHOLD_STATE_DIR: stateFolder(t) }
+  const rows: [value: string, shown: string][] = [
+    ['redis://ada:secret@host:1/2', 'redis://***@host:1/2'],
+    ['redis://:"a\\"secret\'@host', 'redis://***@host'],
+    [`redis://:${'secret'.repeat(20)}@host`, 'redis://***@host'],
+    ['redis://host?password=secret', 'redis://host?***'],
+    [`rh_${'Secret'.repeat(7)}`, '***'],
+    ['redis://host:1/2', 'redis://host:1/2'],
+  ]
+  for (const [value, shown] of rows)
+    for (const words of [['get', 'a', '--cache', value], ['count', `--cache=${value}`], ['restore', value], [value]]) {
+      const { stderr } = await called(words, env)
+      t.notMatch(stderr, /secret/i, words.join(' '))
+      t.match(stderr, shown)
+    }
 })
 
 test('the help leads with examples and lists the exit codes; without a command it goes to stderr', async (t) => {
