@@ -141,6 +141,19 @@ export const kinds: readonly Kind[] = [
     { last: { code: 1 } },
     bothRefuse,
   ),
+  kind('a model with an AggregateError', () => instanceOf({ last: new AggregateError([new Error('a')]) }), refused),
+  kind(
+    'a model with an error that has only a cause',
+    () => instanceOf({ last: new Error('', { cause: 'a' }) }),
+    refused,
+  ),
+  kind('a model with a SuppressedError', () => instanceOf({ last: new SuppressedError(new Error('a'), 1) }), refused),
+  kind(
+    'a model with a message in a field, and a cause',
+    () => instanceOf({ last: Object.assign(new Error(undefined, { cause: 1 }), { message: 'a' }) }),
+    { last: { message: 'a' } },
+    bothRefuse,
+  ),
   kind(
     'a model with a message in a field',
     () => instanceOf({ last: errorOf({ message: 'a' }) }),

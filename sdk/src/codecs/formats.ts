@@ -148,8 +148,10 @@ function convertInstance(value: object, name: MemberName, walk: Walk): unknown {
   const opaque = opaqueKindOf(value, tag)
   if (opaque !== undefined && isRefused(opaque, walk)) refuse(value, name, walk)
   checkMethods(value, name, walk)
-  const getters = walk.isInInstance ? undefined : getterWarningOf(value)
-  if (getters !== undefined) walk.warnings.set(getters, getters)
+  const getters = opaque === undefined ? getterWarningOf(value) : undefined
+  // The classes of a connection are not the data of the instance that leads to it.
+  if (getters !== undefined && !(walk.isInInstance && walk.holders.some(isStreamOrEmitter)))
+    walk.warnings.set(getters, getters)
   return convertFields(value, name, walk, inInstance(walk, name))
 }
 

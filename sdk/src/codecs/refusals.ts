@@ -41,7 +41,7 @@ export function isAwaitable(value: unknown): boolean {
  * The kinds of objects whose content is not in their fields.
  *
  *       container    a collection or a buffer without fields, such as Headers, a Blob or an iterator
- *       message      an Error with a message that is not among its fields
+ *       message      an Error with a message that is not among its fields, or with none but inner errors
  *       error        another Error
  *       fieldless    another built-in object without fields, such as a WeakMap
  *       built-in     a built-in object to which the application has added fields
@@ -82,13 +82,24 @@ export function kindNameOf(value: unknown): string {
   return `${/^[AEIO]/i.test(name) ? 'an' : 'a'} ${name}`
 }
 
-/** Returns whether an error has a message that is not a field. A getter is not called, and counts as such a message. */
+/** The properties in which an error holds others: any error's cause, and those of AggregateError and SuppressedError. */
+const innerErrorNames = ['cause', 'errors', 'error']
+
+/**
+ * Returns whether an error has a message that is not a field. A getter is not called, and counts as such a message. An
+ * error without a message of its own has those of its inner errors, as a connection that fails on every address does.
+ */
 function hidesMessage(error: object): boolean {
   for (let holder: object | null = error; holder !== null; holder = Object.getPrototypeOf(holder)) {
     const message = Object.getOwnPropertyDescriptor(holder, 'message')
-    if (message !== undefined) return !(holder === error && message.enumerable) && Boolean(message.get ?? message.value)
+    if (message === undefined) continue
+    if (message.get ?? message.value) return !(holder === error && message.enumerable)
+    break
   }
-  return false
+  return innerErrorNames.some((name) => {
+    const inner = Object.getOwnPropertyDescriptor(error, name)
+    return inner?.enumerable === false && inner.value !== undefined
+  })
 }
 
 function isError(value: object): boolean {

@@ -1,3 +1,4 @@
+import { EventEmitter } from 'node:events'
 import { inspect } from 'node:util'
 import { runInNewContext } from 'node:vm'
 import { copyOfEncoded, decode, encode, encodingOf } from '#sdk/codecs/codec.js'
@@ -108,7 +109,7 @@ test('bytes of another realm are bytes, as a value, as a message and from a code
   t.strictSame(encode({}, { codec }).value, Uint8Array.of(1, 2))
 })
 
-test('an outermost instance is warned of with its class and its getters, none of which is called', async (t) => {
+test('an instance is warned of with its class and its getters, none of which is called', async (t) => {
   class Step {
     id = 1
     get secret(): never {
@@ -116,24 +117,25 @@ test('an outermost instance is warned of with its class and its getters, none of
     }
   }
   class Reply extends Step {
-    steps = [new Step()]
+    steps = [{ id: 1 }]
     get text(): never {
       throw new Error('called')
     }
     set setting(_: unknown) {}
   }
   const shadowed = () => Object.defineProperty(new (class extends Step {})(), 'secret', { value: 1, enumerable: true })
+  const result = instanceOf({ reply: new Reply() })
+  const pool = Object.assign(Object.create(EventEmitter.prototype), { last: new Reply() })
   for (const codec of Object.values(codecs)) {
     const warningsOf = (value: unknown) => {
       const warnings: string[] = []
       encode(value, { ...encodingOf(codec), events: { warn: (_code, message) => void warnings.push(message) } })
       return warnings
     }
-    for (const value of [new Reply(), { replies: [new Reply(), new Reply()] }])
+    for (const value of [new Reply(), { replies: [new Reply(), new Reply()] }, result, [result]])
       t.match(warningsOf(value), [/class "Reply" .* getters.*: "text", "secret"\. Store a plain object/])
     t.match(warningsOf([new Step(), new Reply()]), [/"Step"/, /"Reply"/])
     const withJson = Object.assign(new Reply(), { toJSON: () => 'text' })
-    for (const value of [instanceOf({ reply: new Reply() }), [withJson], shadowed()])
-      t.strictSame(warningsOf(value), [])
+    for (const value of [[instanceOf({ pool })], [withJson], shadowed()]) t.strictSame(warningsOf(value), [])
   }
 })
