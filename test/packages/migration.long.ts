@@ -91,7 +91,7 @@ test('no order of two requests and a copy loses a logout, a save or a touch, unl
 })
 
 test('two processes under load move their sessions and back, and every login and logout stays in force', async (t) => {
-  const { variables, follow } = await setUp(t)
+  const { variables, shell, follow } = await setUp(t)
   const site = new SessionSite(t, join(folder.path, 'express-application.mts'))
   const logins = (count: number) => Promise.all(Array.from({ length: count }, () => site.login()))
   for (const _ of [1, 2]) await site.start({ ...variables, STORE: 'redis' })
@@ -139,6 +139,12 @@ test('two processes under load move their sessions and back, and every login and
       await observe(`${count} of 2 processes write to ${STORE} and read from ${SESSIONS_READ_FROM}`)
     }
   }
+  const idOf = (visitor?: Visitor) => /=s%3A([\w-]+)/.exec(`${visitor?.cookie}`)?.[1]
+  /** Removes a copy, as its early expiry does, and repeats the command that has made it. */
+  const copyAgain = async (heading: string, removal: string) => {
+    t.not(await shell(removal), '0')
+    await shell(`${commandsOf(heading).at(-1)}`)
+  }
   const checkAllLogouts = async (step: string) => {
     const visitors = loggedOut.slice()
     while (visitors.length > 0) await Promise.all(visitors.splice(-50).map((visitor) => site.check(visitor)))
@@ -147,6 +153,7 @@ test('two processes under load move their sessions and back, and every login and
 
   await deploy('both', 'redis')
   await follow('Move sessions')
+  await copyAgain('Move sessions', `ringhold del --cache sessions -- ${idOf(idle[0])}`)
   await deploy('both', 'ringhold')
   await checkAllLogouts('in Ringhold')
   // The guide allows this return without a copy.
@@ -156,6 +163,7 @@ test('two processes under load move their sessions and back, and every login and
 
   await deploy('both', 'ringhold')
   await follow('Move sessions back')
+  await copyAgain('Move sessions back', `redis-cli -u $REDIS_URL DEL sess:${idOf(idle[0])}`)
   await deploy('both', 'redis')
   await deploy('redis')
   isOver = true
