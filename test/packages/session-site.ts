@@ -66,7 +66,7 @@ export class SessionSite {
   async check({ user, cookie, items, isSignedIn }: Visitor): Promise<void> {
     const instance = this.#next()
     const { body } = await this.#post(instance, '/me', cookie)
-    const expected = isSignedIn ? `${user} has ${items}` : 'nobody'
+    const expected = isSignedIn ? `${user} has ${items}` : 'anonymous'
     const { STORE, SESSIONS_READ_FROM = STORE } = instance.variables
     if (body !== expected) this.faults.push(`"${body}" instead of "${expected}" from ${SESSIONS_READ_FROM} (${STORE})`)
   }

@@ -165,7 +165,7 @@ test.each(Object.keys(applications))(
     async function handle(request) {
       if (request.url === '/login') request.session.userId = 'ada'
       if (request.url === '/password') await endOtherSessions(request, 'ada')
-      return [request.session.userId ?? 'nobody']
+      return [request.session.userId ?? 'anonymous']
     }
     const url = await applications[library](client.cache('sessions'), handle, ({ userId }) =>
       userId ? [`user:${userId}`] : [],
@@ -176,9 +176,9 @@ test.each(Object.keys(applications))(
     const thief = here.copy()
     expect(await users(here, there, thief)).toEqual(['ada', 'ada', 'ada'])
     expect(await here.ask('/password')).toEqual(['ada'])
-    expect(await users(here, there, thief)).toEqual(['ada', 'nobody', 'nobody'])
+    expect(await users(here, there, thief)).toEqual(['ada', 'anonymous', 'anonymous'])
     await client.cache('sessions').invalidateTag('user:ada')
-    expect(await users(here)).toEqual(['nobody'])
+    expect(await users(here)).toEqual(['anonymous'])
   },
 )
 

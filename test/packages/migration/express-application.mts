@@ -32,7 +32,7 @@ app.post('/login/:user', async (request, response) => {
   response.send('welcome')
 })
 app.post('/me', ({ session }, response) => {
-  response.send(session.user === undefined ? 'nobody' : `${session.user} has ${session.items}`)
+  response.send(session.user === undefined ? 'anonymous' : `${session.user} has ${session.items}`)
 })
 // The headers say that the session has been read. It is saved when the visitor has ended the request's body.
 app.post('/add', async (request, response) => {

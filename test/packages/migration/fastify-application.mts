@@ -21,7 +21,7 @@ app.post<{ Params: { user: string } }>('/login/:user', async (request) => {
   request.session.user = request.params.user
   return 'welcome'
 })
-app.post('/me', async ({ session }) => (session.user === undefined ? 'nobody' : `${session.user} has 0`))
+app.post('/me', async ({ session }) => (session.user === undefined ? 'anonymous' : `${session.user} has 0`))
 app.post('/logout', async ({ session }) => {
   await session.destroy()
   return 'goodbye'

@@ -81,8 +81,8 @@ for (const flags of [[], ['--disallow-code-generation-from-strings']]) {
       Object.defineProperty(Object.prototype, 'trap', { set() { throw new Error('a setter ran') } })
       Object.freeze(Object.prototype)
       const { template } = templateOf(JSON.parse('${text}'), new Shapes(), Infinity)
-      const texts = new Set(times(${2 * copiesBeforeCompiling}, () => JSON.stringify(template.copy())))
-      console.log(JSON.stringify([[...texts], template.shape.compiled !== undefined]))`
+      const strings = new Set(times(${2 * copiesBeforeCompiling}, () => JSON.stringify(template.copy())))
+      console.log(JSON.stringify([[...strings], template.shape.compiled !== undefined]))`
     t.strictSame(await run(flags, program), [[text], flags.length === 0])
   })
 }
@@ -142,12 +142,12 @@ test('the estimate of a template is close to the heap that it takes', async (t) 
     }
     const heap = () => (gc(), process.memoryUsage().heapUsed)
     const ratios = Object.entries(kinds).map(([name, make]) => {
-      const [texts, shapes] = [times(1_000, (n) => JSON.stringify(make(n))), new Shapes()]
-      texts.forEach((text) => JSON.parse(text))
+      const [strings, shapes] = [times(1_000, (n) => JSON.stringify(make(n))), new Shapes()]
+      strings.forEach((text) => JSON.parse(text))
       const before = heap()
-      const kept = texts.map((text) => templateOf(JSON.parse(text), shapes, Infinity))
+      const kept = strings.map((text) => templateOf(JSON.parse(text), shapes, Infinity))
       const used = heap() - before
-      return [name, used / kept.reduce((sum, { bytes }) => sum + bytes, 0), texts.length]
+      return [name, used / kept.reduce((sum, { bytes }) => sum + bytes, 0), strings.length]
     })
     console.log(JSON.stringify(ratios))`
   for (const [name, ratio] of await run(['--expose-gc'], program))
