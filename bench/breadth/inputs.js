@@ -122,7 +122,7 @@ function wholeCacheOf({ cache, valkey, port }, count) {
     return [() => cache.setMany(entries), () => valkey.mSet(entries)]
   }
   const fill = async () => {
-    const others = [`db${groupingDatabase}`, 'cleared'].map((name) => cache.cache(name).clear())
+    const others = [`db${groupingDatabase}`, 'cleared', 'imported'].map((name) => cache.cache(name).clear())
     await Promise.all([port.flushAll(), ...others])
     await valkey.flushAll()
     for (const keys of chunksOf(all, 50_000)) for (const store of storeOf(keys)) await store()

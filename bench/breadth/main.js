@@ -90,7 +90,7 @@ for (const input of inputsOf(context, options)) {
       throw new Error(`The row "${title}" failed.`, { cause })
     })
     results.push({ title, baseline, ours, theirs, ratio: ours / theirs })
-    console.error(`${title}: ${ours.toFixed(2)} ms against ${theirs.toFixed(2)} ms`)
+    console.error(`${title}: ${figureOf(ours, 2)} ms against ${figureOf(theirs, 2)} ms`)
   }
 }
 if (results.length === 0) giveUp(usage, `No row matches --only=${given.only}.`)
@@ -98,10 +98,15 @@ if (results.length === 0) giveUp(usage, `No row matches --only=${given.only}.`)
 const lines = results
   .sort((a, b) => b.ratio - a.ratio)
   .map(({ title, baseline, ours, theirs, ratio }) => {
-    return [`${ratio.toFixed(1)} ×`, title, ours.toFixed(2), theirs.toFixed(2), baseline]
+    return [`${figureOf(ratio, 1)} ×`, title, figureOf(ours, 2), figureOf(theirs, 2), baseline]
   })
 console.log(`\n${aligned([['time', 'row', 'ms', 'baseline ms', 'baseline'], ...lines])}`)
 process.exit()
+
+/** Formats a number with this many decimals. A number below 1 gets one more significant digit than that. */
+function figureOf(number, decimals) {
+  return number < 1 ? number.toPrecision(decimals + 1) : number.toFixed(decimals)
+}
 
 function numberOf(name) {
   const [least, most] = ranges[name]

@@ -73,21 +73,26 @@ export function sdk({ cache, offline, valkey }) {
     const getAndTouch = async () => JSON.parse(await valkey.getEx(key, { type: 'PX', value: ttlMs }))
     const remove = [() => cache.delete(key), () => valkey.del(key)]
     const storeStale = [() => cache.set(key, value, { ttlMs, staleMs: ttlMs }), store[1]]
-    /** Returns the rows for a value in which each row has a member of a built-in type. Valkey keeps its text. */
-    const typed = (name, at) => {
-      const [typedKey, rows] = [`${name}:${key}`, value.rows.map(({ id }) => ({ id, at }))]
-      const writes = [() => cache.set(typedKey, rows, { ttlMs }), () => put(typedKey, rows)]
+    /** Returns the rows for a value of another shape. Valkey keeps `plain`, from which `revive` makes the result. */
+    const shaped = (name, shape, plain = (same) => same, revive = (same) => same) => {
+      const shapedKey = `${name}:${key}`
+      const writes = [() => cache.set(shapedKey, shape, { ttlMs }), () => put(shapedKey, plain(shape))]
       return [
         [`set with ${name}`, ...writes],
-        [`get with ${name}`, () => cache.get(typedKey), () => read(typedKey), writes.map(once)],
+        [`get with ${name}`, () => cache.get(shapedKey), async () => revive(await read(shapedKey)), writes.map(once)],
       ]
     }
+    const rowsWith = (at) => value.rows.map(({ id }) => ({ id, at }))
+    const rowsById = value.rows.map((row, at) => [1_000 + 7 * at, row])
     return [
       ['set', ...store],
       ['get', () => cache.get(key), () => read(key)],
       ['get after a write', () => cache.get(key), () => read(key), store],
-      ...typed('Date', new Date()),
-      ...typed('Temporal', Temporal.Now.instant()),
+      ...shaped('Date', rowsWith(new Date())),
+      ...shaped('Temporal', rowsWith(Temporal.Now.instant())),
+      ...shaped('Map', new Map(rowsById), Array.from, (entries) => new Map(entries)),
+      ...shaped('Set', new Set(value.rows.map(({ id }) => id)), Array.from, (members) => new Set(members)),
+      ...shaped('rows by ID', Object.fromEntries(rowsById)),
       ['getEntry', () => cache.getEntry(key), () => Promise.all([read(key), valkey.pTTL(key)])],
       ['get from a near cache', () => near.get(`near:${key}`), () => read(key), [storeNear, () => undefined]],
       ['has', () => cache.has(key), () => valkey.exists(key)],
