@@ -299,6 +299,7 @@ export class World {
    */
   viewChanged(node: SimNode): void {
     this.trace(`view ${node.name} ${node.ring.checksum}`, 0)
+    this.deleting.viewChanged(node)
     const before = this.#wrong.get(node)
     const presentBefore = this.#present.get(node)
     const wrong = new Set<string>()

@@ -46,6 +46,8 @@ export class Deleting {
   readonly #world: World
   readonly #random: Random
   readonly #written: Written[] = []
+  /** The leaving nodes that have seen fewer members than the replication factor, so that no node took their copies. */
+  readonly #withoutSuccessor = new Set<SimNode>()
   #nextKey = 0
   /** The number of node processes that ended without handing their data over to other nodes. */
   losses = 0
@@ -74,11 +76,14 @@ export class Deleting {
     this.#isOn = false
   }
 
-  ended({ membership, ring, engine }: SimNode): void {
+  viewChanged(node: SimNode): void {
+    if (node.isLeaving && node.ring.members.length < this.#world.plan.copies) this.#withoutSuccessor.add(node)
+  }
+
+  ended(node: SimNode): void {
+    const { membership, engine } = node
     const isHandedOver =
-      membership.self.status === 'left' &&
-      ring.members.length >= this.#world.plan.copies &&
-      engine.status.strayTokens === 0
+      membership.self.status === 'left' && !this.#withoutSuccessor.has(node) && engine.status.strayTokens === 0
     if (!isHandedOver) this.losses++
   }
 
@@ -186,10 +191,10 @@ export class Deleting {
    */
   mustSurvive({ copies, lossesBefore }: Acknowledged): boolean {
     const { running, plan } = this.#world
-    // A leaving node drops its entries before it exits. If the number of remaining nodes is below the replication
-    // factor, no other node can take that copy. Count such a node as lost already.
-    const leaving = running.filter(({ isLeaving, ring }) => isLeaving && ring.members.length < plan.copies).length
-    return this.losses + leaving - lossesBefore < Math.min(copies, this.#world.plan.copies)
+    // A leaving node drops its entries before it exits, so one without a successor counts as lost already. Nodes that
+    // join afterwards do not bring that copy back.
+    const leaving = running.filter((node) => this.#withoutSuccessor.has(node)).length
+    return this.losses + leaving - lossesBefore < Math.min(copies, plan.copies)
   }
 
   #call(key: SimKey, command: ByteCommand, end: (ending: Ending) => void): void {
