@@ -65,7 +65,7 @@ export const knownLimits: Readonly<Record<string, KnownLimit>> = {
     },
   'two nodes restart during a partition without learning of the third, and drop a tag invalidation of its entry': {
     breach: /was read although it was invalidated/,
-    generatedSeeds: [20000972],
+    generatedSeeds: [20000972, 20800767],
     plan: {
       seed: 20000972,
       nodes: 3,
@@ -127,7 +127,7 @@ export const knownLimits: Readonly<Record<string, KnownLimit>> = {
     },
   'a replica drops all its entries without a restart, and counts as a copy until the next comparison': {
     breach: /counts as settled, but/,
-    generatedSeeds: [318],
+    generatedSeeds: [318, 20800617],
     plan: {
       seed: 318,
       nodes: 6,
