@@ -66,6 +66,29 @@ test('a long pause during the fill does not make a node drop its entries once it
   t.strictSame(joiner.happened('drop-entries'), [])
 })
 
+test('a node that loses all peers during its fill enters the ring of a side that has never heard of it', async (t) => {
+  underSeeds(t, 2, (seed, say) => {
+    const fleet = runningFleet(three, { seed })
+    fleet.fillMs = 'forever'
+    const joiner = fleet.start('joiner', { seeds: [urlOf('node-1')] })
+    fleet.cut(['node-1', 'joiner'], ['node-2', 'node-3'])
+    fleet.run(15_000)
+    t.equal(joiner.happened('found-fleet').length, 1, say('the fill has begun'))
+    fleet.process('node-1').kill()
+    fleet.run(15_000)
+    joiner.endFill()
+    fleet.run(1_000)
+    t.strictSame(
+      [joiner.status('joiner'), fleet.process('node-2').status('joiner')],
+      ['alive', undefined],
+      say('apart'),
+    )
+    fleet.heal()
+    fleet.run(20_000)
+    t.ok(fleet.agreed(['joiner', 'node-2', 'node-3']), say('merged'))
+  })
+})
+
 test('a node that has begun to leave does not enter the ring', async (t) => {
   const { fleet, joiner, seen } = withJoiner(1)
   joiner.perform(joiner.membership.leave(joiner.clock.now()))

@@ -338,7 +338,11 @@ export class Lifecycle {
     this.#hasEntered = true
     const ownId = newFleetId(core.self.instance, this.#startedAtWallMs)
     if (core.fleetIds.length === 0) core.fleetIds = [ownId]
-    if (core.liveCount === 1) this.#founderId = ownId
+    if (core.liveCount === 1) {
+      this.#founderId = ownId
+      // Only a link test ends the role of a founder, so the tests that passed before the peers died no longer count.
+      this.#isVerified = false
+    }
     // An outage during the fill has broken its streams, so it cannot have left any outdated entries.
     core.partition.forget()
     core.effects.push({ type: 'joined' })
