@@ -77,9 +77,15 @@ export function sdk({ cache, offline, valkey }) {
     const shaped = (name, shape, plain = (same) => same, revive = (same) => same) => {
       const shapedKey = `${name}:${key}`
       const writes = [() => cache.set(shapedKey, shape, { ttlMs }), () => put(shapedKey, plain(shape))]
+      const reads = [() => cache.get(shapedKey), async () => revive(await read(shapedKey))]
+      // A short round of a large value has too few reads to make it hot.
+      const heat = async () => {
+        await writes[0]()
+        for (let count = 0; count < 32; count++) await reads[0]()
+      }
       return [
         [`set with ${name}`, ...writes],
-        [`get with ${name}`, () => cache.get(shapedKey), async () => revive(await read(shapedKey)), writes.map(once)],
+        [`get with ${name}`, ...reads, [once(heat), once(writes[1])]],
       ]
     }
     const rowsWith = (at) => value.rows.map(({ id }) => ({ id, at }))
