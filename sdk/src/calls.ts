@@ -204,6 +204,7 @@ export class Calls implements CallParts {
       this.#host.beginStep()
       const execute = () => executeMany(this, commands, { settings, read })
       const { values, failures } = await (isTraced() ? traced(commands, execute) : execute())
+      if (failures.size === 0) return values as R[]
       return commands.map(({ key }, at) => (failures.has(key) ? recover(failures.get(key)) : (values[at] as R)))
     } catch (error) {
       const result = recover(error)

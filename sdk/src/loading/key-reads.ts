@@ -8,6 +8,7 @@ import { jsonType } from '../codecs/default-json.ts'
 import { freezeTyped, frozen } from '../codecs/shared-values.ts'
 import { typedType } from '../codecs/typed-json.ts'
 import type { FeatureEngine } from '../engine.ts'
+import type { HotCheck } from '../near-cache/hot-values.ts'
 import type { NearEntry } from '../near-cache/near-cache.ts'
 import { type GetCommand, keptOf, lockType, type OutcomeOf, RingholdError, type Version } from '../protocol/index.ts'
 import type { ResultDecoder } from '../result-decoder.ts'
@@ -20,8 +21,10 @@ import type { Reader } from './singleflight.ts'
 /** The entry that `getOrSet` found in the cache, which may be stale. */
 interface CachedValue {
   readonly version: Version
-  /** The decoded value, or undefined if it cannot be decoded, which counts as a miss. */
-  readonly value: { readonly is: unknown } | undefined
+  /** The decoded value, which is undefined for a cached "not found". */
+  readonly value: unknown
+  /** Whether the value could be decoded. If not, the entry counts as a miss. */
+  readonly isUsable: boolean
   /** Milliseconds until the value becomes stale. If it is 0 or negative, the value has been stale for that long. */
   readonly freshMs: number
 }
@@ -32,7 +35,7 @@ export type Found = CachedValue | undefined | 'locked' | 'unreachable'
 /** One key of a call, with the result of its latest read. */
 export interface RequestedKey {
   readonly key: string
-  readonly command: GetCommand
+  command: GetCommand
   reader: Reader
   found: Found
 }
@@ -46,11 +49,14 @@ export async function readAll(
 ): Promise<void> {
   const { engine } = context
   const decoders = decodersOf(context)
-  const remote = keys.filter((requested, at) => {
-    const nearEntry = nearEntries?.[at]
-    if (nearEntry !== undefined) requested.found = decoders.local.read(nearEntry, requested.command)
-    return nearEntry === undefined
-  })
+  const remote =
+    nearEntries === undefined
+      ? keys
+      : keys.filter((requested, at) => {
+          const nearEntry = nearEntries[at]
+          if (nearEntry !== undefined) requested.found = decoders.local.read(nearEntry, requested.command)
+          return nearEntry === undefined
+        })
   const commands = remote.map((requested) => readOf(context, settings, requested))
   const found = await engine.calls.delayed.inOrder(commands, settings.call, (givenUp) =>
     engine.calls.stepAll(commands, settingsAfterWait(settings.call, givenUp), decoderOfCall(context, decoders.remote)),
@@ -60,9 +66,25 @@ export async function readAll(
 }
 
 /** Registers a call as a reader of a key, until `leave`. */
-export function enter({ target, loads }: LoadingCache, key: string, storedKey: string): RequestedKey {
-  const command: GetCommand = { type: 'get', cache: target.cache, key: storedKey, isWhole: true }
-  return { key, command, reader: loads.enter(command), found: undefined }
+export function enter(context: LoadingCache, key: string, storedKey: string): RequestedKey {
+  const command = commandOf(context, storedKey)
+  const hotValue = (command.watch as HotCheck | undefined)?.kept
+  return { key, command, reader: context.loads.enter(command, hotValue), found: undefined }
+}
+
+/** Registers a call anew, before it reads a key again. */
+export function reenter(context: LoadingCache, requested: RequestedKey): void {
+  // Entering first keeps the key's count of fruitless waits.
+  const reader = context.loads.enter(requested.command)
+  leave(context, requested)
+  requested.reader = reader
+  requested.command = commandOf(context, requested.command.key)
+}
+
+/** Returns a get, which has a `watch` field only if the key has a hot value. */
+function commandOf({ kept, target: { cache } }: LoadingCache, key: string): GetCommand {
+  const watch = kept.isShared ? undefined : kept.watch(key)
+  return { type: 'get', cache, key, isWhole: true, watch, leasing: undefined }
 }
 
 /**
@@ -70,11 +92,11 @@ export function enter({ target, loads }: LoadingCache, key: string, storedKey: s
  * read of a hot value does not, because it will almost certainly hit.
  */
 export function readOf(context: LoadingCache, settings: LoadSettings, { command, reader }: RequestedKey): GetCommand {
+  if (command.watch !== undefined) return command
   const { cache, key } = command
   const { engine, kept, loads } = context
-  const watch = kept.watch(key)
-  const isHot = watch !== undefined && !kept.isShared
-  if (!isHot && loads.needsLease(reader)) loads.addLease(reader, new ReadLease(engine, command, loadMsOf(settings)))
+  const watch = kept.isShared ? kept.watch(key) : undefined
+  if (loads.needsLease(reader)) loads.addLease(reader, new ReadLease(engine, command, loadMsOf(settings)))
   return { type: 'get', cache, key, isWhole: true, watch, leasing: reader.lease }
 }
 
@@ -85,7 +107,7 @@ export function leave({ loads }: LoadingCache, { reader, found }: RequestedKey):
 
 /** Returns whether a read found a value that is fresh, or has been stale for less than `staleMs`. */
 export function isWithin(found: Found, staleMs: number): boolean {
-  return typeof found === 'object' && found.value !== undefined && found.freshMs > -staleMs
+  return typeof found === 'object' && found.isUsable && found.freshMs > -staleMs
 }
 
 export function isFresh({ found }: RequestedKey): boolean {
@@ -93,7 +115,7 @@ export function isFresh({ found }: RequestedKey): boolean {
 }
 
 export function cachedValueOf(found: Found): unknown {
-  return (found as CachedValue).value?.is
+  return (found as CachedValue).value
 }
 
 /** Replaces each value that was read by the schema's output. An invalid value counts as one that cannot be decoded. */
@@ -103,12 +125,12 @@ export async function validate(
   { call, missingTtlMs }: LoadSettings,
 ): Promise<void> {
   const keys = requested.map(({ key }) => key)
-  const values = requested.map(({ found }) => (found instanceof Object ? found.value?.is : undefined))
+  const values = requested.map(({ found }) => (found instanceof Object ? found.value : undefined))
   const outputs = await validator.outputsOf(keys, values, call)
   for (const [at, each] of requested.entries()) {
     const isNotFound = values[at] === null && missingTtlMs !== undefined
-    const is = isNotFound ? (outputs[at] ?? null) : outputs[at]
-    if (values[at] !== undefined) each.found = { ...(each.found as CachedValue), value: is === undefined ? is : { is } }
+    const value = isNotFound ? (outputs[at] ?? null) : outputs[at]
+    if (values[at] !== undefined) each.found = { ...(each.found as CachedValue), value, isUsable: value !== undefined }
   }
 }
 
@@ -157,14 +179,15 @@ function newDecoder(context: LoadingCache): ResultDecoder<GetCommand, Found> {
     if (outcome.contentType === lockType) return 'locked'
     const { hit, isMissing } = keptOf(outcome)
     const { version, ttlMs: freshMs = Number.POSITIVE_INFINITY } = hit
-    if (isMissing) return { version, freshMs, value: { is: undefined } }
-    if (lacksCodecFor(hit.contentType, context.target.codec)) return { version, freshMs, value: undefined }
+    if (isMissing) return { version, freshMs, value: undefined, isUsable: true }
+    if (lacksCodecFor(hit.contentType, context.target.codec))
+      return { version, freshMs, value: undefined, isUsable: false }
     try {
-      const is = context.decoders.decode(hit)
-      if (!('decoded' in hit)) shared(context, is, hit.contentType)
-      return { version, freshMs, value: is === undefined ? undefined : { is } }
+      const value = context.decoders.decode(hit)
+      if (!('decoded' in hit)) shared(context, value, hit.contentType)
+      return { version, freshMs, value, isUsable: value !== undefined }
     } catch {
-      return { version, freshMs, value: undefined }
+      return { version, freshMs, value: undefined, isUsable: false }
     }
   }
   return {

@@ -70,7 +70,7 @@ const versionDecoder: ResultDecoder<GetCommand, Found> = {
     if (outcome.type === 'miss') return outcome === coveredMiss ? 'unreachable' : undefined
     if (outcome.contentType === lockType) return 'locked'
     const { version, ttlMs: freshMs = Number.POSITIVE_INFINITY } = keptOf(outcome).hit
-    return { version, freshMs, value: undefined }
+    return { version, freshMs, value: undefined, isUsable: false }
   },
   whenUnreachable: 'unreachable',
 }

@@ -194,10 +194,12 @@ export interface RequestedLease extends Leasing {
  * It is a class to avoid V8's pretenuring. The objects of a literal outlive a few garbage collections during a cold
  * start, and V8 then allocates all later ones in the old generation, where they keep their loads in memory too.
  */
-class Readers {
+export class Readers {
   readonly cache: string
   readonly key: string
   count = 0
+  /** Whether this is the key's record in the table of `Loads`. */
+  isListed = false
   /** How often the key has changed while these callers waited for another client, since one of them last found it. */
   fruitlessWaits = 0
   flight: Flight | undefined = undefined
@@ -212,7 +214,7 @@ class Readers {
 
 /** One call that is reading a key and may have to load it. */
 export interface Reader {
-  readonly readers: Readers
+  readers: Readers
   readonly enteredAt: number
   /** The lease that this call has requested with its read, if any. */
   lease: RequestedLease | undefined
@@ -240,21 +242,44 @@ export class Loads {
     this.#runtime = runtime
   }
 
-  /** Registers a reader of a key. The caller must call `leave` when it has finished. */
-  enter({ cache, key }: KeyOfCache): Reader {
+  /**
+   * Registers a reader of a key. The caller must call `leave` when it has finished. A hot value is the record of its own
+   * readers, and is listed only when one of them needs a load.
+   */
+  enter({ cache, key }: KeyOfCache, readers = this.#listed(cache, key)): Reader {
+    readers.count++
+    return { readers, enteredAt: nextTime(), lease: undefined }
+  }
+
+  /** Returns the key's record in the table. If there is none, it lists `unlisted` or a new one. */
+  #listed(cache: string, key: string, unlisted?: Readers): Readers {
     let keys = this.#caches.get(cache)
     if (keys === undefined) {
       keys = new InFlightMap()
       this.#caches.set(cache, keys)
     }
-    const readers = keys.get(key) ?? new Readers(cache, key)
-    if (readers.count++ === 0) keys.set(key, readers)
-    return { readers, enteredAt: nextTime(), lease: undefined }
+    const readers = keys.get(key) ?? unlisted ?? new Readers(cache, key)
+    if (!readers.isListed) keys.set(key, readers)
+    readers.isListed = true
+    return readers
+  }
+
+  /** Lets the reader of a hot value share loads. It must be called before the reader looks for a load or begins one. */
+  list(reader: Reader): void {
+    const { readers } = reader
+    if (readers.isListed) return
+    readers.count--
+    reader.readers = this.#listed(readers.cache, readers.key, readers)
+    reader.readers.count++
   }
 
   leave({ readers }: Pick<Reader, 'readers'>, hasFound = false): void {
     if (hasFound) readers.fruitlessWaits = 0
-    if (--readers.count > 0) return
+    if (--readers.count > 0 || !readers.isListed) return
+    // The record of a hot value serves its next readers too.
+    readers.isListed = false
+    readers.fruitlessWaits = 0
+    readers.flight = undefined
     const keys = this.#caches.get(readers.cache) as InFlightMap<string, Readers>
     keys.delete(readers.key)
     if (keys.size === 0 && this.#caches.size > idleCachesMax) this.#caches.delete(readers.cache)

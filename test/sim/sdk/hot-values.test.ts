@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 import { Cache } from '#sdk/cache.js'
 import { defaultAdmission } from '#sdk/near-cache/hot-values.js'
+import { hash32 } from '#sdk/ring/hash.js'
 import { test } from '#tap'
 import { holds } from '../../property.ts'
 import { assertPrivateCopies, damage } from '../../sdk/private-copies.ts'
@@ -72,7 +73,11 @@ test('hot values', async (t) => {
     })
 
     await scenario('only a large value that is often read unchanged is kept', async (t, client, plain) => {
-      const values = { tiny: { id: 1 }, pattern: [/a/, padding], bytes: Buffer.from(padding) }
+      const values = {
+        tiny: { id: 1 },
+        pattern: [/a/, padding],
+        bytes: Buffer.from(padding),
+      }
       await plain.setMany(Object.entries({ ...values, rare: rowOf(0), text: padding }))
       for (let round = 0; round < 4; round++) {
         await plain.set('changing', rowOf(round))
@@ -100,6 +105,22 @@ test('hot values', async (t) => {
         await t.resolves(heat(client, 'row'), 'a value that stays becomes hot again')
       },
     )
+
+    await scenario('two keys with the same hash keep their own values', async (t, client, plain) => {
+      const byHash = new Map()
+      let keys: string[] | undefined
+      for (let at = 0; keys === undefined; at++) {
+        const [key, hash] = [`row-${at}`, hash32(`row-${at}`, 0)]
+        if (byHash.has(hash)) keys = [byHash.get(hash), key]
+        byHash.set(hash, key)
+      }
+      await plain.setMany(keys.map((key) => [key, rowOf(key)]))
+      for (const key of [...keys, ...keys]) {
+        await heat(client, key)
+        t.strictSame(await client.cache.getMany(keys), keys.map(rowOf))
+        t.equal(statsOf(client).entries, 1)
+      }
+    })
 
     const budget = { hotValuesBytesMax: 20_000 }
     await scenario(
@@ -174,6 +195,23 @@ test('hot values', async (t) => {
       t.equal(await client.cache.get('row', { failOpen: true }), undefined)
       for (const node of world.seedNames) network.heal(client.name, node)
     })
+
+    await scenario(
+      'callers of a hot value that time out one after another share one load',
+      async (t, client, plain) => {
+        await plain.set('row', rowOf(0))
+        await warm(client, 'row')
+        let loads = 0
+        const read = () => client.cache.getOrSet('row', () => rowOf(++loads), { timeoutMs: 300 })
+        for (const expected of [1, 2]) {
+          for (const node of world.seedNames) network.cut(node, client.name)
+          const values = await Promise.all(times(10, (at) => time.sleep(20 * at).then(read)))
+          t.doesNotThrow(() => assertPrivateCopies(values, rowOf(expected)))
+          for (const node of world.seedNames) network.heal(node, client.name)
+          await time.sleep(5_000)
+        }
+      },
+    )
 
     await scenario('the load of a key that was hot undoes no invalidation', async (t, client, plain) => {
       const tagged = { tags: ['rows'] }
