@@ -28,6 +28,8 @@ export const shapeCharsMax = 1_024
 
 export class Shape {
   compiled: ((fields: Fields) => object) | undefined = undefined
+  /** The same code in a loop over many objects, which saves a call for each. */
+  compiledForRows: ((rows: readonly Fields[]) => object[]) | undefined = undefined
   readonly #nested: readonly string[]
   /** The shapes that compile this one, unless it is too large. */
   readonly #owner: Shapes | undefined
@@ -79,17 +81,20 @@ export class Shapes {
       // In a literal, this name sets the prototype unless it is computed.
       return `${name === '__proto__' ? `[${text}]` : text}:o[${text}]${nested.includes(name) ? '.copy()' : ''}`
     })
+    const literal = `{${members.join()}}`
     try {
-      shape.compiled = new Function('o', `return{${members.join()}}`) as Shape['compiled']
+      shape.compiled = new Function('o', `return${literal}`) as Shape['compiled']
+      const loop = `const c=r.slice();for(let i=0;i<c.length;i++){const o=c[i];c[i]=${literal}}return c`
+      shape.compiledForRows = new Function('r', loop) as Shape['compiledForRows']
     } catch {
       this.#mayCompile = false
       return
     }
     this.#compiled.add(shape)
     if (this.#compiled.size <= compiledShapesMax) return
-    const [oldest] = this.#compiled
-    this.#compiled.delete(oldest as Shape)
-    ;(oldest as Shape).compiled = undefined
+    const oldest = this.#compiled.values().next().value as Shape
+    this.#compiled.delete(oldest)
+    oldest.compiled = oldest.compiledForRows = undefined
   }
 
   clear(): void {

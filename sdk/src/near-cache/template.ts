@@ -89,6 +89,35 @@ class ArrayTemplate implements Copyable {
   }
 }
 
+/** An array of objects with the same shape, such as the rows of a query. */
+class RowsTemplate implements Copyable {
+  readonly shape: Shape
+  readonly rows: readonly Fields[]
+
+  constructor(shape: Shape, rows: readonly Fields[]) {
+    this.shape = shape
+    this.rows = rows
+  }
+
+  copy(): object[] {
+    const { compiledForRows } = this.shape
+    return compiledForRows === undefined ? copyRowsByLoop(this.shape, this.rows) : compiledForRows(this.rows)
+  }
+}
+
+function copyRowsByLoop(shape: Shape, rows: readonly Fields[]): object[] {
+  return rows.map((row) => shape.compiled?.(row) ?? shape.copyByLoop(row))
+}
+
+/** Returns the template of an array whose nested items have been replaced by their templates. */
+function arrayTemplateOf(items: readonly unknown[]): Copyable {
+  const shape = items[0] instanceof ObjectTemplate ? items[0].shape : undefined
+  const isRow = (item: unknown): item is ObjectTemplate => item instanceof ObjectTemplate && item.shape === shape
+  if (shape === undefined || !items.every(isRow)) return new ArrayTemplate(items)
+  const rows = items.map(({ fields }) => fields)
+  return new RowsTemplate(shape, rows)
+}
+
 class MapTemplate implements Copyable {
   /** The keys and values in turn. */
   readonly items: Copyable
@@ -189,7 +218,7 @@ class Builder {
     if (Array.isArray(value)) {
       const isFlat = value.every((item) => typeof item !== 'object' || item === null)
       const items = this.itemsOf(value, depth)
-      return items && (isFlat ? new FlatTemplate(items) : new ArrayTemplate(items))
+      return items && (isFlat ? new FlatTemplate(items) : arrayTemplateOf(items))
     }
     if (Object.getPrototypeOf(value) === Object.prototype)
       return this.#objectOf(value as Record<string, unknown>, depth)
