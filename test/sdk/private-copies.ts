@@ -23,12 +23,14 @@ export function assertPrivateCopies(copies: readonly unknown[], expected: unknow
 
 function membersOf(value: object): unknown[] {
   if (value instanceof Map) return [...value].flat()
+  if (ArrayBuffer.isView(value)) return [value.buffer]
   return value instanceof Set ? [...value] : Object.values(value)
 }
 
-/** Changes every object, array, map, set and date in a value, as a careless caller might. */
+/** Changes every object, array, map, set, date and typed array in a value, as a careless caller might. */
 export function damage(value: unknown): void {
-  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return
+  if (typeof value !== 'object' || value === null) return
+  if (ArrayBuffer.isView(value)) return void new Uint8Array(value.buffer).fill(77)
   for (const member of membersOf(value)) damage(member)
   if (value instanceof Date) value.setTime(7)
   else if (value instanceof Map || value instanceof Set) value.clear()

@@ -1,8 +1,10 @@
 /**
  * A template makes private copies of a decoded value, five to thirty times as fast as parsing it again. It covers plain
- * objects, arrays, maps, sets, dates and primitives. Copies share their strings, which are immutable.
+ * objects, arrays, maps, sets, dates, typed arrays and primitives. Copies share their strings, which are immutable.
  */
 import { Buffer } from 'node:buffer'
+import { bufferCopyOf } from '../codecs/codec.ts'
+import type { TypedArray } from '../codecs/typed-arrays.ts'
 import type { Copyable, Fields, Shape, Shapes } from './shapes.ts'
 
 /** A value that is nested more deeply gets no template. */
@@ -20,6 +22,8 @@ const objectBytes = 64
 const arrayBytes = 104
 const boxBytes = 16
 const dateBytes = 48
+/** This includes the array's buffer, and its record outside the heap. */
+const typedArrayBytes = 320
 /** The costs of a shape and of each name beyond its characters, also in V8's hidden classes. */
 const shapeBytes = 192
 const nameBytes = 96
@@ -158,6 +162,21 @@ class DateTemplate implements Copyable {
   }
 }
 
+/** Each copy has memory of its own, like a decoded array. */
+class TypedArrayTemplate implements Copyable {
+  readonly array: TypedArray
+
+  constructor(array: TypedArray) {
+    this.array = array
+  }
+
+  copy(): TypedArray {
+    const { array } = this
+    // The method `slice` of a Buffer makes no copy.
+    return Buffer.isBuffer(array) ? bufferCopyOf(array) : array.slice()
+  }
+}
+
 /** A template, and an estimate of the heap that it takes. */
 export interface Sized {
   readonly template: Copyable
@@ -225,6 +244,10 @@ class Builder {
     if (value instanceof Map || value instanceof Set) {
       const items = this.#templateOf(value instanceof Map ? [...value].flat() : [...value], depth)
       return items && (value instanceof Map ? new MapTemplate(items) : new SetTemplate(items))
+    }
+    if (ArrayBuffer.isView(value) && !(value instanceof DataView)) {
+      this.bytes += typedArrayBytes + value.byteLength
+      return new TypedArrayTemplate(value as TypedArray)
     }
     this.bytes += dateBytes
     return value instanceof Date ? new DateTemplate(value.getTime()) : undefined

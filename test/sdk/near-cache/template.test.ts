@@ -57,7 +57,18 @@ test('a copy equals the decoded value, has its order of fields, and shares no ob
       ['key', value],
       [[[value]], [undefined]],
     ])
-    const all = [value, dictionary, byId, map, new Set([value, [value], Number.NaN])]
+    const rows = times(3, (id) => ({ id, value }))
+    const arrays = [Buffer.from('ab'), Buffer.alloc(0), Uint8Array.of(1), Float32Array.of(0.5), BigInt64Array.of(-1n)]
+    const all = [
+      value,
+      dictionary,
+      byId,
+      map,
+      new Set([value, [value], Number.NaN]),
+      rows,
+      [...rows, { id: 3 }],
+      arrays,
+    ]
     assertPrivateCopies(copiesOf(decoded(all), shapes), decoded(all))
   }
   await holds(t, 'by the loop and by compiled code', fc.property(values, isCopied), 100)
@@ -71,6 +82,7 @@ test('no field name becomes code, and no value enters the code', async (t) => {
   const code = String(templateOf(JSON.parse(text), shapes, unbounded).template.shape.compiled)
   t.match(code, /"constructor":o\["constructor"\]/)
   t.notMatch(code, /secret/)
+  assertPrivateCopies(copiesOf(JSON.parse(`[${text},${text}]`), shapes), JSON.parse(`[${text},${text}]`))
 })
 
 for (const flags of [[], ['--disallow-code-generation-from-strings']]) {
@@ -90,10 +102,9 @@ for (const flags of [[], ['--disallow-code-generation-from-strings']]) {
 test('a value with another kind of member, too much depth or too many bytes gets no template', async (t) => {
   const nested = (depth) => (depth === 0 ? 1 : [nested(depth - 1)])
   for (const member of [
-    new Map([[1, Buffer.alloc(1)]]),
+    new Map([[1, new ArrayBuffer(1)]]),
     new Set([/a/]),
-    Buffer.alloc(1),
-    new Float32Array(1),
+    new DataView(new ArrayBuffer(1)),
     /a/,
     { a: 1, 14: 3 },
     nested(templateDepthMax),
@@ -121,7 +132,7 @@ test('the shapes that are shared and compiled are limited in number and size', a
 
   const many = times(compiledShapesMax + 1, (at) => copy([`field${at}`]))
   t.equal(many.filter(({ compiled }) => compiled).length, compiledShapesMax)
-  t.equal(many[0].compiled, undefined, 'the oldest has lost its code')
+  t.strictSame([many[0].compiled, many[0].compiledForRows], [undefined, undefined], 'the oldest has lost its code')
   t.ok(copy(['field0']).compiled, 'and earns it again')
 
   t.equal(shapes.of(['field0'], []), many[0])

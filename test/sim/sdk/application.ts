@@ -67,7 +67,7 @@ export class Application {
     this.engine = new Engine(settings, { runtime, openConnection: (given) => openConnection(given, host) })
     if (isEager)
       Object.assign(this.engine, {
-        hot: new HotValues(settings.hotValuesBytesMax, { bytesMin: 0, reads: 2, skips: 0 }),
+        hot: new HotValues(settings.hotValuesBytesMax, { bytesMin: 0, binaryBytesMin: 0, reads: 2, skips: 0 }),
       })
     this.state = clientStateOf(this.engine)
     this.cache = new Cache(this.state, settings.cache, { nearCache: settings.nearCache })

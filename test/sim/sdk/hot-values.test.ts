@@ -76,7 +76,7 @@ test('hot values', async (t) => {
       const values = {
         tiny: { id: 1 },
         pattern: [/a/, padding],
-        bytes: Buffer.from(padding),
+        bytes: Buffer.alloc(defaultAdmission.binaryBytesMin - 1),
       }
       await plain.setMany(Object.entries({ ...values, rare: rowOf(0), text: padding }))
       for (let round = 0; round < 4; round++) {
@@ -105,6 +105,21 @@ test('hot values', async (t) => {
         await t.resolves(heat(client, 'row'), 'a value that stays becomes hot again')
       },
     )
+
+    await scenario('large byte arrays are hot, and each caller gets its own memory', async (t, client, plain) => {
+      const size = defaultAdmission.binaryBytesMin
+      for (const value of [
+        Buffer.alloc(size, 1),
+        new Uint8Array(size).fill(2),
+        { vector: new Float32Array(99).fill(3) },
+      ]) {
+        await plain.set('bytes', value)
+        await heat(client, 'bytes')
+        damage(await client.cache.get('bytes'))
+        const copies = [await client.cache.get('bytes'), await client.cache.getOrSet('bytes', () => t.fail())]
+        t.doesNotThrow(() => assertPrivateCopies(copies, value))
+      }
+    })
 
     await scenario('two keys with the same hash keep their own values', async (t, client, plain) => {
       const byHash = new Map()
