@@ -110,7 +110,7 @@ export interface RingholdOptions {
    */
   readonly valueBytesMax?: number | undefined
   /**
-   * The estimated heap in bytes that the client may use for the values that it reads most often. It still asks a node
+   * The estimated memory in bytes that the client may use for the values that it reads most often. It still asks a node
    * on every read, but need not receive and parse an unchanged value again. Set 0 to keep none. Default: 25,165,824
    * (24 MiB).
    */

@@ -11,7 +11,7 @@ import { untilAborted } from '../time/aborts.ts'
 import { type AsyncContext, captureContext } from '../time/async-context.ts'
 import type { Runtime, Timer } from '../time/timers.ts'
 import type { Validator, Verdict } from '../validation/validator.ts'
-import { cachedValueOf, isWithin, type RequestedKey, readAll, reenter, shared } from './key-reads.ts'
+import { cachedValueOf, isWithin, leave, type RequestedKey, readAll, shared } from './key-reads.ts'
 import { isNull, knownTagsOf, type LoadRequest, type MissingKey, traceUnstored } from './load.ts'
 import { LoadedStreams } from './loaded-streams.ts'
 import { ReloadWait } from './reload-wait.ts'
@@ -97,6 +97,7 @@ export class Caller {
   /** Returns each key's value: the one that the cache read found if it is usable, and otherwise a newly loaded one. */
   async valuesOf(keys: readonly RequestedKey[]): Promise<ReadonlyMap<string, unknown>> {
     const { context, settings } = this.#request
+    const { loads } = context
     try {
       for (let unresolved = keys; ;) {
         const mayBeNested = Task.isAnyRunning
@@ -108,7 +109,12 @@ export class Caller {
         await (mayBeNested ? unlessDeadlocked(ended, waits, signal) : ended)
         if (this.#values.size === keys.length) break
         unresolved = unresolved.filter(({ key }) => !this.#values.has(key))
-        for (const requested of unresolved) reenter(context, requested)
+        for (const requested of unresolved) {
+          // Entering first keeps the key's count of fruitless waits.
+          const reader = loads.enter(requested.command)
+          leave(context, requested)
+          requested.reader = reader
+        }
         // Do not read a key again if its node was unreachable, because that would only delay loading it.
         const reachable = unresolved.filter(({ found }) => found !== 'unreachable')
         signal?.throwIfAborted()
@@ -164,7 +170,6 @@ export class Caller {
         this.#serveCached(requested)
         continue
       }
-      loads.list(reader)
       const isStreamed = this.#streamedKeys?.delete(key) === true
       const joined = isStreamed ? undefined : this.#flightToJoin(requested)
       const flight = joined ?? loads.begin(reader, knownTagsOf(settings))

@@ -8,7 +8,6 @@ import { jsonType } from '../codecs/default-json.ts'
 import { freezeTyped, frozen } from '../codecs/shared-values.ts'
 import { typedType } from '../codecs/typed-json.ts'
 import type { FeatureEngine } from '../engine.ts'
-import type { HotCheck } from '../near-cache/hot-values.ts'
 import type { NearEntry } from '../near-cache/near-cache.ts'
 import { type GetCommand, keptOf, lockType, type OutcomeOf, RingholdError, type Version } from '../protocol/index.ts'
 import type { ResultDecoder } from '../result-decoder.ts'
@@ -35,7 +34,7 @@ export type Found = CachedValue | undefined | 'locked' | 'unreachable'
 /** One key of a call, with the result of its latest read. */
 export interface RequestedKey {
   readonly key: string
-  command: GetCommand
+  readonly command: GetCommand
   reader: Reader
   found: Found
 }
@@ -66,25 +65,9 @@ export async function readAll(
 }
 
 /** Registers a call as a reader of a key, until `leave`. */
-export function enter(context: LoadingCache, key: string, storedKey: string): RequestedKey {
-  const command = commandOf(context, storedKey)
-  const hotValue = (command.watch as HotCheck | undefined)?.kept
-  return { key, command, reader: context.loads.enter(command, hotValue), found: undefined }
-}
-
-/** Registers a call anew, before it reads a key again. */
-export function reenter(context: LoadingCache, requested: RequestedKey): void {
-  // Entering first keeps the key's count of fruitless waits.
-  const reader = context.loads.enter(requested.command)
-  leave(context, requested)
-  requested.reader = reader
-  requested.command = commandOf(context, requested.command.key)
-}
-
-/** Returns a get, which has a `watch` field only if the key has a hot value. */
-function commandOf({ kept, target: { cache } }: LoadingCache, key: string): GetCommand {
-  const watch = kept.isShared ? undefined : kept.watch(key)
-  return { type: 'get', cache, key, isWhole: true, watch, leasing: undefined }
+export function enter({ target, loads }: LoadingCache, key: string, storedKey: string): RequestedKey {
+  const command: GetCommand = { type: 'get', cache: target.cache, key: storedKey, isWhole: true }
+  return { key, command, reader: loads.enter(command), found: undefined }
 }
 
 /**
@@ -92,11 +75,11 @@ function commandOf({ kept, target: { cache } }: LoadingCache, key: string): GetC
  * read of a hot value does not, because it will almost certainly hit.
  */
 export function readOf(context: LoadingCache, settings: LoadSettings, { command, reader }: RequestedKey): GetCommand {
-  if (command.watch !== undefined) return command
   const { cache, key } = command
   const { engine, kept, loads } = context
-  const watch = kept.isShared ? kept.watch(key) : undefined
-  if (loads.needsLease(reader)) loads.addLease(reader, new ReadLease(engine, command, loadMsOf(settings)))
+  const watch = kept.watch(key)
+  const isHot = watch !== undefined && !kept.isShared
+  if (!isHot && loads.needsLease(reader)) loads.addLease(reader, new ReadLease(engine, command, loadMsOf(settings)))
   return { type: 'get', cache, key, isWhole: true, watch, leasing: reader.lease }
 }
 

@@ -13,9 +13,10 @@
 import { Task } from '../call/deadlocks.ts'
 import { keyIdOf } from '../call/order/key-order.ts'
 import type { Encoded } from '../codecs/codec.ts'
-import { type GetCommand, InFlightMap, type Leasing, type RingholdError, type Version } from '../protocol/index.ts'
+import type { GetCommand, Leasing, RingholdError, Version } from '../protocol/index.ts'
 import type { AsyncContext } from '../time/async-context.ts'
 import type { Runtime } from '../time/timers.ts'
+import { KeyTable, slotOf } from './key-table.ts'
 import type { LoadRequest } from './load.ts'
 
 /** How a load ended for one caller. After 'changed' or 'abandoned', the caller must read the key again. */
@@ -194,27 +195,27 @@ export interface RequestedLease extends Leasing {
  * It is a class to avoid V8's pretenuring. The objects of a literal outlive a few garbage collections during a cold
  * start, and V8 then allocates all later ones in the old generation, where they keep their loads in memory too.
  */
-export class Readers {
+class Readers {
   readonly cache: string
   readonly key: string
+  readonly slot: number
   count = 0
-  /** Whether this is the key's record in the table of `Loads`. */
-  isListed = false
   /** How often the key has changed while these callers waited for another client, since one of them last found it. */
   fruitlessWaits = 0
   flight: Flight | undefined = undefined
   /** The lease that one of the readers has requested with its read, until a load takes it or that reader drops it. */
   lease: RequestedLease | undefined = undefined
 
-  constructor(cache: string, key: string) {
+  constructor(cache: string, key: string, slot: number) {
     this.cache = cache
     this.key = key
+    this.slot = slot
   }
 }
 
 /** One call that is reading a key and may have to load it. */
 export interface Reader {
-  readers: Readers
+  readonly readers: Readers
   readonly enteredAt: number
   /** The lease that this call has requested with its read, if any. */
   lease: RequestedLease | undefined
@@ -223,13 +224,9 @@ export interface Reader {
 /** The fields of a command that identify its key. */
 type KeyOfCache = Pick<GetCommand, 'cache' | 'key'>
 
-/** A cache keeps its map of keys while none is being read, unless the client has more maps than this. */
-export const idleCachesMax = 64
-
 /** The loads of one client. */
 export class Loads {
-  /** The keys of each cache. One map for all would need a joined string for each lookup, which V8 has to intern. */
-  readonly #caches = new Map<string, InFlightMap<string, Readers>>()
+  readonly #keys = new KeyTable<Readers>()
   /**
    * For each key, when reloading its stale value last failed, and that value's version. The oldest failure comes first.
    */
@@ -242,47 +239,17 @@ export class Loads {
     this.#runtime = runtime
   }
 
-  /**
-   * Registers a reader of a key. The caller must call `leave` when it has finished. A hot value is the record of its own
-   * readers, and is listed only when one of them needs a load.
-   */
-  enter({ cache, key }: KeyOfCache, readers = this.#listed(cache, key)): Reader {
-    readers.count++
+  /** Registers a reader of a key. The caller must call `leave` when it has finished. */
+  enter({ cache, key }: KeyOfCache): Reader {
+    const slot = slotOf(key)
+    const readers = this.#keys.get(cache, key, slot) ?? new Readers(cache, key, slot)
+    if (readers.count++ === 0) this.#keys.add(readers)
     return { readers, enteredAt: nextTime(), lease: undefined }
-  }
-
-  /** Returns the key's record in the table. If there is none, it lists `unlisted` or a new one. */
-  #listed(cache: string, key: string, unlisted?: Readers): Readers {
-    let keys = this.#caches.get(cache)
-    if (keys === undefined) {
-      keys = new InFlightMap()
-      this.#caches.set(cache, keys)
-    }
-    const readers = keys.get(key) ?? unlisted ?? new Readers(cache, key)
-    if (!readers.isListed) keys.set(key, readers)
-    readers.isListed = true
-    return readers
-  }
-
-  /** Lets the reader of a hot value share loads. It must be called before the reader looks for a load or begins one. */
-  list(reader: Reader): void {
-    const { readers } = reader
-    if (readers.isListed) return
-    readers.count--
-    reader.readers = this.#listed(readers.cache, readers.key, readers)
-    reader.readers.count++
   }
 
   leave({ readers }: Pick<Reader, 'readers'>, hasFound = false): void {
     if (hasFound) readers.fruitlessWaits = 0
-    if (--readers.count > 0 || !readers.isListed) return
-    // The record of a hot value serves its next readers too.
-    readers.isListed = false
-    readers.fruitlessWaits = 0
-    readers.flight = undefined
-    const keys = this.#caches.get(readers.cache) as InFlightMap<string, Readers>
-    keys.delete(readers.key)
-    if (keys.size === 0 && this.#caches.size > idleCachesMax) this.#caches.delete(readers.cache)
+    if (--readers.count === 0) this.#keys.delete(readers)
   }
 
   /** Returns the load that a reader can share: one that is in flight, or that ended while the reader was reading. */
@@ -333,7 +300,7 @@ export class Loads {
    * matching keys.
    */
   supersedeAll(cache: string, { prefix = '', tags }: { prefix?: string | undefined; tags?: readonly string[] }): void {
-    for (const { key, flight, lease } of this.#caches.get(cache)?.values() ?? []) {
+    for (const { key, flight, lease } of this.#keys.records(cache)) {
       if (!key.startsWith(prefix)) continue
       if (tags === undefined) lease?.requireCheck()
       if (tags === undefined || flight?.tags.some((tag) => tags.includes(tag))) flight?.supersede()
@@ -342,9 +309,8 @@ export class Loads {
 
   /** Marks the load of a key as outdated, because the key is being written or deleted. */
   supersede({ cache, key }: KeyOfCache): void {
-    const keys = this.#caches.get(cache)
     // Fast path: usually no load is in flight, so avoid hashing the key.
-    const readers = keys !== undefined && keys.size > 0 ? keys.get(key) : undefined
+    const readers = this.#keys.size > 0 ? this.#keys.get(cache, key) : undefined
     readers?.flight?.supersede()
     readers?.lease?.requireCheck()
   }
@@ -373,7 +339,7 @@ export class Loads {
 
   /** Returns the results of the background reloads that are in flight. */
   backgroundResults(): Promise<LoadResult>[] {
-    const all = [...this.#caches.values()].flatMap((keys) => [...keys.values()])
+    const all = this.#keys.records()
     return all.flatMap(({ flight }) => (flight?.isInBackground && !flight.hasEnded ? flight.resultFor(0) : []))
   }
 

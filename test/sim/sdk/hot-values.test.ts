@@ -228,6 +228,20 @@ test('hot values', async (t) => {
       },
     )
 
+    await scenario('a slow reader of a hot value shares a load that ends while it reads', async (t, client, plain) => {
+      const validate = (value) => time.sleep(100).then(() => ({ value }))
+      const schema = { '~standard': { version: 1, vendor: 'test', validate } } as const
+      const [slow, near] = [{ schema }, { nearCache: {} }].map(
+        (options) => new Cache(client.state, plain.name, options),
+      )
+      await plain.set('row', rowOf(0), { ttlMs: 500, staleIfErrorMs: 60_000 })
+      await warm(client, 'row')
+      await time.sleep(500)
+      let loads = 0
+      const read = (cache) => cache.getOrSet('row', () => rowOf(++loads), { ttlMs: () => 0, staleIfErrorMs: 60_000 })
+      t.strictSame(await Promise.all([read(slow), read(near)]), [rowOf(1), rowOf(1)])
+    })
+
     await scenario('the load of a key that was hot undoes no invalidation', async (t, client, plain) => {
       const tagged = { tags: ['rows'] }
       for (const invalidate of [() => plain.delete('row'), () => plain.invalidateTag('rows')]) {
