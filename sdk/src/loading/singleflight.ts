@@ -199,6 +199,8 @@ class Readers {
   readonly cache: string
   readonly key: string
   readonly slot: number
+  previous: this | undefined = undefined
+  next: this | undefined = undefined
   count = 0
   /** How often the key has changed while these callers waited for another client, since one of them last found it. */
   fruitlessWaits = 0
@@ -300,7 +302,7 @@ export class Loads {
    * matching keys.
    */
   supersedeAll(cache: string, { prefix = '', tags }: { prefix?: string | undefined; tags?: readonly string[] }): void {
-    for (const { key, flight, lease } of this.#keys.records(cache)) {
+    for (const { key, flight, lease } of this.#keys.recordsOf(cache)) {
       if (!key.startsWith(prefix)) continue
       if (tags === undefined) lease?.requireCheck()
       if (tags === undefined || flight?.tags.some((tag) => tags.includes(tag))) flight?.supersede()
@@ -339,7 +341,7 @@ export class Loads {
 
   /** Returns the results of the background reloads that are in flight. */
   backgroundResults(): Promise<LoadResult>[] {
-    const all = this.#keys.records()
+    const all = this.#keys.all()
     return all.flatMap(({ flight }) => (flight?.isInBackground && !flight.hasEnded ? flight.resultFor(0) : []))
   }
 

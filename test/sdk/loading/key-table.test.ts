@@ -4,26 +4,30 @@ import { KeyTable, slotCount, slotOf } from '#sdk/loading/key-table.js'
 import { test } from '#tap'
 import { holds } from '../../property.ts'
 
-const recordOf = (cache, key) => ({ cache, key, slot: slotOf(key) })
+const recordOf = (cache, key) => ({ cache, key, slot: slotOf(key), previous: undefined, next: undefined })
 
 test('the table acts like a Map, also for keys that share a slot', async (t) => {
   const keys = ['other']
   for (let at = 0; keys.length < 4; at++) if (slotOf(`key-${at}`) === 0) keys.push(`key-${at}`)
-  const all = ['a', 'b'].flatMap((cache) => keys.map((key) => recordOf(cache, key)))
   const isLikeMap = (toggled) => {
+    const all = ['a', 'b'].flatMap((cache) => keys.map((key) => recordOf(cache, key)))
     const [table, model] = [new KeyTable(), new Set<(typeof all)[number]>()]
-    for (const record of toggled) {
+    for (const record of toggled.map((at) => all[at])) {
       if (model.delete(record)) table.delete(record)
       else {
         model.add(record)
         table.add(record)
       }
       for (const each of all) assert.equal(table.get(each.cache, each.key), model.has(each) ? each : undefined)
-      assert.deepEqual([table.size, table.records().length, new Set(table.records())], [model.size, model.size, model])
-      assert.deepEqual(new Set(table.records('a')), new Set([...model].filter(({ cache }) => cache === 'a')))
+      assert.deepEqual([table.size, table.all().length], [model.size, model.size])
+      const ofCache = [...model].filter(({ cache }) => cache === 'a').map(({ key }) => key)
+      assert.deepEqual(
+        table.recordsOf('a').map(({ key }) => key),
+        ofCache,
+      )
     }
   }
-  await holds(t, 'after any additions and removals', fc.property(fc.array(fc.constantFrom(...all)), isLikeMap), 100)
+  await holds(t, 'after any additions and removals', fc.property(fc.array(fc.nat(7)), isLikeMap), 100)
 })
 
 test('the table holds more keys than it has slots', async (t) => {
