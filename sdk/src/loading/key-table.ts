@@ -1,6 +1,6 @@
 /**
- * A table of the keys that calls are working on. A key takes the slot that its hash names, which costs far less than
- * adding it to a Map and removing it again. Only a key whose slot is taken goes into a Map.
+ * A hash table of the keys that calls are reading or loading. Each key takes one slot of a fixed array, which is cheaper
+ * than adding it to a Map and removing it again. On a collision, the key goes into its cache's Map instead.
  */
 import { InFlightMap } from '../protocol/index.ts'
 import { hash32 } from '../ring/hash.ts'

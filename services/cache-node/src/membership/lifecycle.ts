@@ -340,7 +340,7 @@ export class Lifecycle {
     if (core.fleetIds.length === 0) core.fleetIds = [ownId]
     if (core.liveCount === 1) {
       this.#founderId = ownId
-      // Only a link test ends the role of a founder, so the tests that passed before the peers died no longer count.
+      // A node stays a founder until a link test passes, so it must test its links again when it finds new peers.
       this.#isVerified = false
     }
     // An outage during the fill has broken its streams, so it cannot have left any outdated entries.
