@@ -55,6 +55,8 @@ export interface Walk {
   readonly warnings: Map<string, string>
   /** The objects that contain the current member. */
   readonly holders: object[]
+  /** The results of `isStreamOrEmitter`, which may visit all of a holder's members. */
+  readonly connections: Map<object, boolean>
   /** Whether an instance of a class contains the current member, and whether a model does. */
   readonly isInInstance: boolean
   readonly isInModel: boolean
@@ -73,7 +75,16 @@ const partDepth = 256
  */
 export function serializableOf(value: unknown, format: Format, events?: ValueWarner, checksOnly = false): unknown {
   const parts = checksOnly ? [] : undefined
-  const walk: Walk = { format, events, warnings: new Map(), holders: [], isInInstance: false, isInModel: false, parts }
+  const walk: Walk = {
+    format,
+    events,
+    warnings: new Map(),
+    holders: [],
+    connections: new Map(),
+    isInInstance: false,
+    isInModel: false,
+    parts,
+  }
   try {
     const data = convert(value, undefined, walk)
     for (const part of walk.parts ?? []) part()
@@ -150,16 +161,24 @@ function convertInstance(value: object, name: MemberName, walk: Walk): unknown {
   checkMethods(value, name, walk)
   const getters = opaque === undefined ? getterWarningOf(value) : undefined
   // The classes of a connection are not the data of the instance that leads to it.
-  if (getters !== undefined && !(walk.isInInstance && walk.holders.some(isStreamOrEmitter)))
+  if (getters !== undefined && !(walk.isInInstance && hasConnection(walk.holders, walk)))
     walk.warnings.set(getters, getters)
   return convertFields(value, name, walk, inInstance(walk, name))
 }
 
-function isRefused(kind: OpaqueKind, { format, isInModel, holders }: Walk): boolean {
+function isRefused(kind: OpaqueKind, walk: Walk): boolean {
+  const { format, isInModel, holders } = walk
   if (!isInModel || kind === 'container') return true
   if (format.refusals === 'strict') return kind !== 'built-in'
   // The last error of a connection is not the model's data, and must not end its caching.
-  return kind === 'message' && !holders.slice(0, -1).some(isStreamOrEmitter)
+  return kind === 'message' && !hasConnection(holders.slice(0, -1), walk)
+}
+
+function hasConnection(holders: readonly object[], { connections }: Walk): boolean {
+  return holders.some((holder) => {
+    if (!connections.has(holder)) connections.set(holder, isStreamOrEmitter(holder))
+    return connections.get(holder)
+  })
 }
 
 /** Converts an object to its fields. An instance, whose methods have been checked, has an `inner` walk for them. */

@@ -139,3 +139,31 @@ test('an instance is warned of with its class and its getters, none of which is 
     for (const value of [[instanceOf({ pool })], [withJson], shadowed()]) t.strictSame(warningsOf(value), [])
   }
 })
+
+test("the work for a page of an API's results grows in proportion to its items", async (t) => {
+  class Item {
+    id = 1
+    get label(): string {
+      return 'item'
+    }
+  }
+  const inPool = (last: unknown) =>
+    instanceOf({ id: 1, pool: Object.assign(Object.create(EventEmitter.prototype), { last }) })
+  const readsOf = (newItem: () => unknown, length: number) => {
+    let reads = 0
+    const data = new Proxy(Array.from({ length }, newItem), {
+      get(items, name) {
+        if (name === '0') reads++
+        return Reflect.get(items, name)
+      },
+    })
+    const page = new (class {
+      data = data
+      async *[Symbol.asyncIterator]() {}
+    })()
+    encode(page, { ...encodingOf(undefined), events: { warn() {} } })
+    return reads
+  }
+  for (const newItem of [() => new Item(), () => inPool(new Item()), () => inPool(new Error('closed'))])
+    t.equal(readsOf(newItem, 100), readsOf(newItem, 1), `the first item is read equally often: ${newItem}`)
+})
