@@ -19,4 +19,11 @@ export const intended: readonly Intended[] = [
     covers: (_, figure) => /^(stale news|slow reload|failing source): (mean|median) trips$/.test(figure),
     boundOf: (release) => release + 1,
   },
+  {
+    name: 'a later call reloads after a failure elsewhere',
+    reason: 'A call that has ended cannot start its loader when the other client fails, so the next call runs its own.',
+    covers: (_, figure) => figure === 'failing source: mean trips',
+    // The servers overlap only in the first of their five pairs of reloads, so eleven calls wait instead of ten.
+    boundOf: (release) => (release * 11) / 10 + 1,
+  },
 ]

@@ -190,6 +190,31 @@ scenario(
   },
 )
 
+scenario(
+  "if another client's reload fails after a call has ended, the next call reloads and backs off",
+  async (t, stage) => {
+    const { time } = stage.world
+    const [holder, client] = await Promise.all([stage.connect(), stage.connect()])
+    const key = await stage.staleKey(holder)
+    const options = { ...soft, softTimeoutMs: 100, errorBackoffMs: 60_000 }
+    const failing = (name: string) => () =>
+      stage
+        .loader(name, 400)()
+        .then(() => Promise.reject(new Error('down')))
+    const read = (name: string) => timed(time, () => client.cache.getOrSet(key, failing(name), options))
+    await holder.cache.getOrSet(key, failing('holder'), options)
+    for (const [name, ms] of [
+      ['ended', 106],
+      ['next', 106],
+      ['backed off', 6],
+    ] as const) {
+      tookAbout(t, await read(name), 'old', ms)
+      await time.sleep(1_000)
+    }
+    t.strictSame(stage.loads, ['holder', 'next'])
+  },
+)
+
 scenario('a lease that comes too late goes to one waiting client', async (t, stage) => {
   const { time, network } = stage.world
   const [late, ...others] = (await Promise.all([1, 2, 3, 4].map(() => stage.connect()))) as [Application, Application]
