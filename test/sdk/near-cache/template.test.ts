@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import * as fc from 'fast-check'
 import { copyOfEncoded, encode } from '#sdk/codecs/codec.js'
+import { ReadCounts, readsAfterRefusal } from '#sdk/near-cache/read-counts.js'
 import {
   compiledShapesMax,
   copiesBeforeCompiling,
@@ -11,7 +12,6 @@ import {
   shapeFieldsMax,
   sharedShapesMax,
 } from '#sdk/near-cache/shapes.js'
-import { readsAfterRefusal, Sightings } from '#sdk/near-cache/sightings.js'
 import { dictionaryFieldsMin, indexedMemberBytesMin, templateDepthMax, templateOf } from '#sdk/near-cache/template.js'
 import { test } from '#tap'
 import { holds } from '../../property.ts'
@@ -166,23 +166,23 @@ test('the estimate of a template is close to the heap that it takes', async (t) 
 })
 
 test('a value is hot after its reads, and later if it has been postponed', async (t) => {
-  const sightings = new Sightings(8)
+  const counts = new ReadCounts(8)
   const readsUntilHot = () => {
     let reads = 1
-    while (sightings.note(5, 300, reads) === undefined) reads++
+    while (counts.note(5, 300, reads) === undefined) reads++
     return reads
   }
   t.strictSame([readsUntilHot(), readsUntilHot()], [8, 8])
-  sightings.postpone()
+  counts.postpone()
   t.equal(readsUntilHot(), readsAfterRefusal)
 })
 
 test('uniform reads of many keys make no value hot, and do not hide a popular one', async (t) => {
-  const sightings = new Sightings(8)
+  const counts = new ReadCounts(8)
   const hot = new Set()
   for (let at = 0; at < 2_000_000; at++) {
     const version = 2 ** 48 + 64 * (at % 1_000 === 0 ? -1 : at % 200_000)
-    if (sightings.note(version, 1_000, at) !== undefined) hot.add(version)
+    if (counts.note(version, 1_000, at) !== undefined) hot.add(version)
   }
   t.strictSame([...hot], [2 ** 48 - 64])
 })

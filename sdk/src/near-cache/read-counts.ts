@@ -12,7 +12,7 @@ import { hash32 } from '../ring/index.ts'
 export const readsAfterRefusal = 248
 const slotBits = 14
 
-export class Sightings {
+export class ReadCounts {
   /** For each slot, the fingerprint of a value, the reads that it still needs, and the time of its first read. */
   readonly #fingerprints = new Int32Array(2 ** slotBits)
   readonly #missingReads = new Uint8Array(2 ** slotBits)
