@@ -36,14 +36,15 @@ async function untilOneFleet(urls: readonly string[]): Promise<void> {
   await until(async () => (await Promise.all(urls.map(seesAll))).every(Boolean), 'one fleet', { everyMs: 100 })
 }
 
-async function checkRestarts(t: Test, { size, seedsOf, orders, publishesLate, program }: Layout): Promise<void> {
+/** Chooses the addresses of a fleet, and returns the functions that start its nodes. */
+async function planFleet(t: Test, { size, seedsOf, publishesLate }: Omit<Layout, 'orders' | 'program'>) {
   const ports = await freePorts(2 * size)
   const indexes = Array.from({ length: size }, (_, index) => index)
   const clientUrls = indexes.map((index) => `http://127.0.0.1:${ports[index]}`)
   const peerUrls = indexes.map((index) => `http://127.0.0.1:${ports[size + index]}`)
   const relays = publishesLate ? await Promise.all(indexes.map(() => startRelay(t))) : undefined
   const advertised = relays?.map(({ url }) => url) ?? peerUrls
-  const start = async (index: number, program?: string): Promise<NodeProcess> => {
+  const launch = (index: number, program?: string): NodeProcess => {
     const env = {
       RINGHOLD_NAME: `node-${index + 1}`,
       RINGHOLD_PORT: `${ports[index]}`,
@@ -52,12 +53,20 @@ async function checkRestarts(t: Test, { size, seedsOf, orders, publishesLate, pr
       RINGHOLD_SEEDS: seedsOf(advertised, index).join(),
     }
     relays?.[index]?.point('closed')
-    const node = startProcess(t, { env, ...(program && { program }) })
+    return startProcess(t, { env, ...(program && { program }) })
+  }
+  const publish = (index: number) => relays?.[index]?.point(peerUrls[index] as string)
+  const start = async (index: number, program?: string): Promise<NodeProcess> => {
+    const node = launch(index, program)
     await untilReady(clientUrls[index] as string)
-    relays?.[index]?.point(peerUrls[index] as string)
+    publish(index)
     return node
   }
+  return { indexes, clientUrls, launch, publish, start }
+}
 
+async function checkRestarts(t: Test, { orders, program, ...layout }: Layout): Promise<void> {
+  const { indexes, clientUrls, start } = await planFleet(t, layout)
   const nodes = await Promise.all(indexes.map((index) => start(index, program)))
   await untilOneFleet(clientUrls)
   await using client = await Ringhold.connect({ nodes: clientUrls, timeoutMs: 30_000 })
@@ -109,13 +118,30 @@ for (const size of [2, 3, 5]) {
     )
 }
 
-for (const size of [2, 3]) {
-  test(
-    `${size} nodes that are reachable only once ready form a fleet and survive a rolling restart`,
-    { timeout },
-    (t) => checkRestarts(t, { size, orders: ['backward'], seedsOf: (urls) => urls, publishesLate: true }),
-  )
-}
+test('3 nodes that are reachable only once ready form a fleet and survive a rolling restart', { timeout }, (t) =>
+  checkRestarts(t, { size: 3, orders: ['backward'], seedsOf: (urls) => urls, publishesLate: true }),
+)
+
+test('2 nodes that are reachable only once ready form a fleet, and one that restarts waits', { timeout }, async (t) => {
+  const { clientUrls, launch, publish, start } = await planFleet(t, {
+    size: 2,
+    seedsOf: (urls) => urls,
+    publishesLate: true,
+  })
+  const [, second] = await Promise.all([start(0), start(1)])
+  await untilOneFleet(clientUrls)
+  await using client = await Ringhold.connect({ nodes: clientUrls, timeoutMs: 30_000 })
+  await client.setMany(entries)
+  await second.end('SIGTERM')
+  const restarted = launch(1)
+  const waits = () => restarted.output.includes('only one member holds the entries')
+  await until(waits, 'the node says why it waits', { everyMs: 200, withinMs: 30_000 + patienceMs })
+  t.equal((await fetch(`${clientUrls[1]}/readyz`, { method: 'HEAD' })).status, 503, 'a rollout would stop here')
+  publish(1)
+  await untilOneFleet(clientUrls)
+  const values = await client.getMany(entries.map(([key]) => key))
+  t.equal(values.filter((value, at) => value !== at).length, 0, 'no entry is lost')
+})
 
 for (const version of ['this', 'the previous']) {
   test(`3 nodes that are reachable only once ready join a fleet of ${version} version together`, {
