@@ -1,5 +1,6 @@
 /** Runs the SDK through a real nginx and a real HAProxy as its only address, while the nodes restart and crash. */
 import { spawn } from 'node:child_process'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
@@ -78,17 +79,28 @@ class Users {
   visits = 0
   readonly problems: string[] = []
   readonly cache: Ringhold
+  readonly #cacheName: string
   readonly #loops: Promise<void>[]
+  /** The types of the commands that the client has retried during the latest visit of each session. */
+  readonly #retried = new Map<string, Set<string>>()
   #isStopped = false
 
-  constructor(cache: Ringhold) {
+  constructor(cache: Ringhold, cacheName: string) {
     this.cache = cache
+    this.#cacheName = cacheName
+    subscribe('ringhold:retry', this.#onRetry)
     this.#loops = Array.from({ length: usersPerClient }, (_, user) => this.#loop(user))
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true
     await Promise.all(this.#loops)
+    unsubscribe('ringhold:retry', this.#onRetry)
+  }
+
+  readonly #onRetry = (message: unknown): void => {
+    const { command, cache, key } = message as { command: string; cache: string; key: string }
+    if (cache === this.#cacheName) this.#retried.get(key)?.add(command)
   }
 
   async #loop(user: number): Promise<void> {
@@ -99,12 +111,25 @@ class Users {
     }
   }
 
+  /**
+   * Checks the order that docs/guarantees.md promises. The writes always take effect in order. Only after a retry on the
+   * key may a read see a later write, and it may miss an earlier write only if a write was retried.
+   */
   async #visit(key: string, visit: number): Promise<void> {
     const { cache } = this
+    const retried = new Set<string>()
+    this.#retried.set(key, retried)
     const calls = [cache.get(key), cache.set(key, -1), cache.set(key, visit), cache.get(key)]
     const [before, , , after] = await Promise.all([...calls, cache.increment('all'), cache.increment(`visits:${key}`)])
-    if (before !== (visit < 8 ? undefined : visit - 8) || after !== visit)
-      this.problems.push(`visit ${visit} read ${before} and ${after} from ${key}`)
+    const previous = visit < 8 ? undefined : visit - 8
+    const values: unknown[] = [previous, -1, visit]
+    const isBeforeAllowed = retried.size > 0 ? values.includes(before) : before === previous
+    const isAfterAllowed = retried.has('set') ? values.includes(after) : after === visit
+    if (!isBeforeAllowed || !isAfterAllowed)
+      this.problems.push(`visit ${visit} read ${before} and ${after} from ${key}, with retries of [${[...retried]}]`)
+    if (retried.size === 0) return
+    const stored = await cache.get(key)
+    if (stored !== visit) this.problems.push(`visit ${visit} left ${stored} in ${key}`)
   }
 }
 
@@ -132,8 +157,9 @@ test('no call fails and counts are exact behind a proxy, during a rolling restar
   await replicated(nodes)
   const groups = new Map<string, Users>()
   for (const [name, url] of Object.entries(await startProxies(t, nodePorts))) {
-    const cache = await Ringhold.connect({ nodes: url, cache: `c${groups.size}`, timeoutMs: 10_000 })
-    const users = new Users(cache)
+    const cacheName = `c${groups.size}`
+    const cache = await Ringhold.connect({ nodes: url, cache: cacheName, timeoutMs: 10_000 })
+    const users = new Users(cache, cacheName)
     t.teardown(() => users.stop().then(() => cache.close()))
     groups.set(name, users)
   }
