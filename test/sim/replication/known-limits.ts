@@ -127,7 +127,7 @@ export const knownLimits: Readonly<Record<string, KnownLimit>> = {
     },
   'a replica drops all its entries without a restart, and counts as a copy until the next comparison': {
     breach: /counts as settled, but/,
-    generatedSeeds: [318, 20800617],
+    generatedSeeds: [318, 20280312, 20800617],
     plan: {
       seed: 318,
       nodes: 6,
